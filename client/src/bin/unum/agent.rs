@@ -15,7 +15,7 @@ use unum_agent::runtime::lease::{Kind, state_answers};
 use unum_agent::runtime::manifest::Manifest;
 use unum_agent::runtime::push_loop::{Node, ttl_of};
 use unum_agent::runtime::{check, command_table, config, host, supervisor};
-use unum_agent::setup::{AgentFile, system_host_name};
+use unum_agent::setup::AgentFile;
 use unum_host::collect::{HostTables, PROCESSES_DEFAULT, PROCESSES_MAX, host_ip};
 use unum_host::{Program, signal};
 use unum_proto::model::limits::TTL_MS_MAX;
@@ -26,7 +26,7 @@ use crate::default_agent::{CONFIG_FILE, RunningAgent};
 use crate::enrollment::{self, AgentIdentity, Token};
 use crate::identity::Identity;
 use crate::owner::{Inherit, become_owner};
-use crate::{print, service};
+use crate::{container, print, service};
 
 /// Delay between enrollment attempts.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -116,16 +116,12 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         let why = "flags for a node's settings need --node-type and --id; to read agent.toml, use --config PATH\n";
         clap::Error::raw(ErrorKind::MissingRequiredArgument, why).exit();
     }
-    if is_default {
-        host.identity.name_after(system_host_name());
-    }
     for flag in host.ignored_with_config().filter(|_| config.is_some()) {
         tracing::warn!("{flag} is ignored with --config; remove it, and use the file's keys (see docs/SOURCES.md)");
     }
     if check && token.is_some() {
         tracing::warn!("--check does not enroll; if this host has no certificate yet, run the agent without --check");
     }
-    let node = config.is_none().then(|| host.identity.node()).transpose()?;
     // Parse errors do not include the token, which is a secret.
     let token: Option<Token> = token.filter(|_| !check).map(|text| text.parse()).transpose()?;
     // Install the signal handlers before any slow step. `--check` installs none, so any signal may end it.
@@ -146,7 +142,9 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         let file = AgentFile::new(&state_dir.join(CONFIG_FILE))?;
         file.create()?;
         manifest = Some(Manifest::load(file.path(), program).await?);
+        host.identity.name_after(container::host_name(&state_dir)?);
     }
+    let node = config.is_none().then(|| host.identity.node()).transpose()?;
     let endpoints = manifest.as_ref().map(Manifest::endpoints).unwrap_or_default();
     let flags = enrollment::complete(connection, endpoints, token.as_ref(), &state_dir)?;
     let Some((end, hangups)) = signals else { return run_checks(manifest, flags, program).await };
@@ -168,7 +166,9 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         None => publish_host(host, &client, problem, program, end, hangups).await,
         Some(manifest) if !is_default => supervisor::run(manifest, client, None, problem, program, end).await,
         Some(manifest) => {
-            host.identity.name_after(AgentIdentity::of(&connection)?.host_name());
+            if let Some(name) = AgentIdentity::of(&connection)?.enrolled_name() {
+                host.identity.name_after(name);
+            }
             let _announcement = RunningAgent::of(&connection).announce(&state_dir)?;
             let databases =
                 supervisor::run(manifest, client.clone(), Some(state_dir), problem.clone(), program, end.clone());

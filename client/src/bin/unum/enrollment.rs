@@ -132,12 +132,14 @@ impl AgentIdentity {
         Ok(Self(if let Some(Who::Node(node)) = who { Some(node) } else { None }))
     }
 
+    /// The name under which the host enrolled.
+    pub(crate) fn enrolled_name(&self) -> Option<String> {
+        self.0.as_ref().and_then(HostName::of_identity).map(|host| host.to_string())
+    }
+
     /// The name under which the host enrolled, or else the system's host name.
     pub(crate) fn host_name(&self) -> String {
-        match self.0.as_ref().and_then(HostName::of_identity) {
-            Some(host) => host.to_string(),
-            None => unum_agent::setup::system_host_name(),
-        }
+        self.enrolled_name().unwrap_or_else(unum_agent::setup::system_host_name)
     }
 
     /// Checks locally that the agent's certificate may act as `node`, using the same rule as the cluster.

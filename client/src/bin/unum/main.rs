@@ -9,6 +9,7 @@ mod backup;
 mod bench;
 mod cert;
 mod connection;
+mod container;
 mod database;
 mod default_agent;
 mod doctor;
