@@ -1,6 +1,6 @@
 # The Unum replicas. They need the Secret unum-authority; see docs/KUBERNETES.md.
 
-# Stable DNS names for the pods. Readiness requires a quorum, so the names must resolve before the pods are ready.
+# Stable DNS names for the pods. A pod needs a quorum to start, so the names must resolve before the pods are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -104,7 +104,7 @@ spec:
             - name: UNUMD_AUTHORITY
               value: /etc/unum/authority
             - name: UNUMD_CERT_HOSTS
-              value: unum,unum.$(POD_NAMESPACE).svc,localhost
+              value: unum,unum.$(POD_NAMESPACE),unum.$(POD_NAMESPACE).svc,unum.$(POD_NAMESPACE).svc.cluster.local,localhost,127.0.0.1
             - name: UNUMD_LISTEN
               value: 0.0.0.0:7400
             - name: UNUMD_HTTP_LISTEN
@@ -121,20 +121,26 @@ spec:
             - {name: http, containerPort: 7401}
             - {name: peer, containerPort: 7402}
             - {name: mysql, containerPort: 7406}
-          # A replica does not serve HTTP while it loads its data, or waits for a quorum to give it an ID.
+          # A new pod gets clients, and a rolling restart continues, only once the replica has caught up with a quorum.
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /readyz, port: http}
             periodSeconds: 5
+            timeoutSeconds: 2
             failureThreshold: 720
           livenessProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Not /readyz: without a quorum, the Service would lose all pods, and with them the console and stale reads.
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /livez, port: http}
             periodSeconds: 5
             timeoutSeconds: 2
+          # Keeps serving until the Service has stopped sending new connections.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "5"]}
           resources:
             requests: {cpu: "1", memory: 4Gi}
             # The catalog quota is one eighth of this.

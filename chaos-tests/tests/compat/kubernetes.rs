@@ -77,8 +77,8 @@ impl Deployment {
 
     async fn until_waiting_for_init(&mut self, pods: &[&str]) -> anyhow::Result<()> {
         for pod in pods {
-            self.node.until(&format!("{pod} starts"), |node| node.probe(pod, "startupProbe").then_some(())).await?;
-            ensure!(self.node.probe(pod, "livenessProbe") && !self.node.probe(pod, "readinessProbe"));
+            self.node.until(&format!("{pod} is live"), |node| node.probe(pod, "livenessProbe").then_some(())).await?;
+            ensure!(!self.node.probe(pod, "startupProbe"), "{pod} would enter the Service");
             ensure!(self.node.log(pod).contains("run `unum init` once"), "{}", self.node.log(pod));
         }
         Ok(())
@@ -103,7 +103,7 @@ impl Deployment {
         *ids = node.until(&format!("{ids:?} and new IDs for {new:?} are the voters"), converged).await?;
         used.extend(ids.values());
         for pod in ids.keys() {
-            node.until(&format!("{pod} is ready"), |node| node.probe(pod, "readinessProbe").then_some(())).await?;
+            node.until(&format!("{pod} has started"), |node| node.probe(pod, "startupProbe").then_some(())).await?;
         }
         let rows = node.until("the data is read", |node| query(node, "SELECT bird, age FROM cluster_canary").ok());
         assert_eq!(rows.await?, ["robin\t3"]);
@@ -123,6 +123,13 @@ async fn the_templates_cover_bootstrap_restart_scaling_and_agents() -> anyhow::R
         |node: &Node| query(node, "SELECT node_id FROM cluster_node_info WHERE node_type = 'host'").ok()?.pop();
     assert_eq!(set.node.until("the agent publishes its node", published).await?, NODE_NAME);
     set.node.delete("agent")?;
+
+    // Through a port-forward, only one replica is reachable.
+    let doctor = |node: &Node| node.forwarded("unum-0", &["doctor"]).ok().filter(|done| done.code == Some(0));
+    let report = set.node.until("`unum doctor` passes", doctor).await?.stdout;
+    assert!(report.contains("replica 2, 3: not reachable") && !report.contains("does not respond"), "{report}");
+    let token = set.node.forwarded("unum-0", &["token", "create", "--host", "db1"])?;
+    assert!(token.stdout.contains("@unum-0.unum-replicas.") && !token.stdout.contains("127.0.0.1"), "{token:?}");
 
     set.create(&["unum-3", "unum-4"])?;
     set.until_converged(&["unum-3", "unum-4"]).await?;
@@ -177,6 +184,7 @@ async fn lost_volumes_are_replaced_only_with_a_quorum() -> anyhow::Result<()> {
         // Waiting for a quorum must not delay shutdown.
         set.node.delete(pod)?;
     }
+    assert!(set.node.probe("unum-2", "readinessProbe"), "the last pod would leave the Service");
     let sql = "SELECT bird, (SELECT SUM(id) FROM replicas) AS ids FROM cluster_canary";
     let stale = unum(&set.node, &["sql", "--consistency", "stale", "--format", "tsv", "-e", sql], "")?;
     assert_eq!(stale, format!("bird\tids\nrobin\t{}\n", set.ids.values().sum::<u64>()));

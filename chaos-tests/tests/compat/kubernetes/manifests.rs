@@ -1,4 +1,4 @@
-//! The manifests in `deploy/kubernetes`, and the parts of Kubernetes that turn a pod template into a command line.
+//! `server.yaml` and `agent.yaml`, and the parts of Kubernetes that turn a pod template into a command line.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use unum_chaos_tests::harness::cluster::run;
 pub(super) const NAMESPACE: &str = "monitoring";
 pub(super) const NODE_NAME: &str = "node-a.example.internal";
 
-/// All objects of all manifests.
+/// All objects of both manifests.
 pub(super) struct Manifests(Vec<Json>);
 
 pub(super) fn text(value: &Json) -> &str {
@@ -23,7 +23,8 @@ pub(super) fn items(value: &Json) -> impl Iterator<Item = &Json> {
 impl Manifests {
     pub(super) fn read() -> anyhow::Result<Self> {
         let directory = format!("{}/../deploy/kubernetes", std::env::var("CARGO_MANIFEST_DIR")?);
-        let script = "import json, pathlib, sys, yaml; files = pathlib.Path(sys.argv[1]).glob('*.yaml'); \
+        let script = "import json, pathlib, sys, yaml; \
+            files = [pathlib.Path(sys.argv[1], name) for name in ('server.yaml', 'agent.yaml')]; \
             print(json.dumps([item for file in files for item in yaml.safe_load_all(file.read_text())]))";
         let output = run(Path::new("python3"), &["-c", script, &directory], "")?;
         ensure!(output.code == Some(0), "{}", output.stderr);

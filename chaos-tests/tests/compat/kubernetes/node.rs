@@ -208,8 +208,18 @@ impl Node {
     /// Runs the client on the node as `root`, with the addresses of all pods.
     pub(super) fn unum(&self, args: &[&str], input: &str) -> anyhow::Result<Finished> {
         let endpoints: Vec<_> = self.addresses().map(|(_, ip)| format!("{ip}:7400")).collect();
-        let mut command = self.network.enter().split_off(1);
-        command.extend(["env".to_owned(), format!("UNUM_ENDPOINTS={}", endpoints.join(","))]);
+        self.unum_in(&self.network, &endpoints.join(","), args, input)
+    }
+
+    /// Runs the client as if through `kubectl port-forward`: it reaches `pod` on loopback, and resolves no pod's name.
+    pub(super) fn forwarded(&self, pod: &str, args: &[&str]) -> anyhow::Result<Finished> {
+        let (network, _) = self.pods[pod].network.as_ref().context("the pod has no network of its own")?;
+        self.unum_in(network, "127.0.0.1:7400", args, "")
+    }
+
+    fn unum_in(&self, network: &Namespace, endpoints: &str, args: &[&str], input: &str) -> anyhow::Result<Finished> {
+        let mut command = network.enter().split_off(1);
+        command.extend(["env".to_owned(), format!("UNUM_ENDPOINTS={endpoints}")]);
         command.extend([format!("UNUM_CERTS={}", self.path("root")), string(&binary("unum")?)]);
         let command: Vec<_> = command.iter().map(String::as_str).chain(args.iter().copied()).collect();
         run(Path::new("nsenter"), &command, input)
