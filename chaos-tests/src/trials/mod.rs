@@ -18,6 +18,7 @@ mod history;
 mod history_cost;
 mod identities;
 mod incidents;
+mod kubernetes;
 mod large_servers;
 mod load;
 mod logs;
@@ -69,6 +70,7 @@ pub const ALL: &[Trial] = &[
     config::crashes::TRIAL,
     config::harmless::TRIAL,
     incidents::TRIAL,
+    kubernetes::TRIAL,
 ];
 
 impl Trial {
