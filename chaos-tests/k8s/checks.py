@@ -176,21 +176,21 @@ def console_and_stale_reads_answer_without_a_quorum(node: Node) -> None:
         node.sh("kubectl scale statefulset unum --replicas=3; kubectl rollout status statefulset unum --timeout=5m")
 
 
-def config_map_is_reloaded_or_raises_an_alarm(node: Node) -> None:
+def config_map_is_reloaded_or_its_error_is_shown(node: Node) -> None:
     original = node.sh(r"kubectl get configmap unum -o jsonpath='{.data.unumd\.toml}'")
 
     def configure(lines: str) -> None:
         patch = json.dumps({"data": {"unumd.toml": f"{original}\n{lines}\n"}})
         node.sh(f"kubectl patch configmap unum --patch {shlex.quote(patch)}")
 
-    alarms = "SELECT COUNT(*) FROM alarms WHERE alarm = 'config_not_applied'"
+    problems = "SELECT COUNT(*) FROM cluster_agents WHERE message LIKE '%misspelled%'"
     try:
         configure("[sql]\nmisspelled = 1")
-        _until_rows(node, alarms, "3")
+        _until_rows(node, problems, "3")
     finally:
         configure("[sql]\nslow_query_threshold_ms = 777")
     _until_rows(node, "SELECT COUNT(*) FROM cluster_config WHERE `key` LIKE 'sql.slow%' AND value = '777'", "3")
-    _until_rows(node, alarms, "0")
+    _until_rows(node, problems, "0")
 
 
 def killed_pod_leaves_no_alert_or_warning(node: Node) -> None:
@@ -210,6 +210,6 @@ ALL = [
     database_agent_reloads_its_config_map,
     replaced_pods_inherit_settings_and_leave_no_alert,
     console_and_stale_reads_answer_without_a_quorum,
-    config_map_is_reloaded_or_raises_an_alarm,
+    config_map_is_reloaded_or_its_error_is_shown,
     killed_pod_leaves_no_alert_or_warning,
 ]

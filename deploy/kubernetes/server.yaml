@@ -97,6 +97,8 @@ spec:
               value: unum-replicas.$(POD_NAMESPACE).svc
             - name: UNUMD_CONFIG
               value: /etc/unum/config/unumd.toml
+            - name: UNUMD_WATCH_CONFIG
+              value: "true"
             - name: UNUMD_ID
               value: auto
             - name: UNUMD_DATA_DIR

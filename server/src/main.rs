@@ -221,10 +221,10 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
                 // Parse errors do not echo the token.
                 token: args.token.map(|token| token.parse()).transpose()?,
             };
-            match id {
-                Id::Fixed(_) => serve::run(flags, args.config, telemetry, program).await,
-                Id::Auto => serve::run_with_auto_id(flags, auto, args.config, telemetry, program).await,
-            }
+            let mut more = serve::ServeFlags::default();
+            more.auto_id = (id == Id::Auto).then_some(auto);
+            (more.config, more.watch_config) = (args.config, args.watch_config);
+            serve::run_with(flags, more, telemetry, program).await
         }
     }
 }

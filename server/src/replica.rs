@@ -392,6 +392,11 @@ impl Replica {
         Ok(after_restart)
     }
 
+    /// Sets or clears the reason why the last reload is not fully in effect, which `cluster_agents` shows.
+    pub(crate) fn set_reload_problem(&self, problem: Option<String>) {
+        self.settings.set_reload_problem(problem);
+    }
+
     /// A one-line description of the replica's Raft role.
     pub fn role(&self) -> String {
         let (members, own) = (self.group.members(), self.group.replica());

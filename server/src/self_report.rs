@@ -96,9 +96,11 @@ pub(crate) async fn run(options: Options, addr: SocketAddr, own: OwnTables, prog
         if follows_route {
             publisher.set_ip(host_ip().to_string());
         }
+        let reload_problem = own.settings.reload_problem();
         let pushed = match host.collect_info(publisher.node()).await {
             Ok((info, unread)) => {
-                publisher.leave_out(unread.iter().map(TableRefusal::unread).collect());
+                let unread = unread.iter().map(TableRefusal::unread);
+                publisher.leave_out(unread.chain(reload_problem.iter().map(TableRefusal::unread)).collect());
                 push(&own, &mut publisher, info, &mut running, &mut history).await
             }
             Err(invalid) => Err(invalid.into()),
@@ -111,6 +113,10 @@ pub(crate) async fn run(options: Options, addr: SocketAddr, own: OwnTables, prog
         log_failure(push_audit(&own.audit, &mut publisher).await);
         // Push settings last, so that they cannot delay the heartbeat.
         log_failure(push_changed(&own.group, config_table(own.settings.entries()), &mut publisher, &mut config).await);
+        // `push_whole` reports no problems, and so has cleared the node's rows in `cluster_agents`.
+        if reload_problem.is_some() {
+            log_failure(publisher.push(Vec::new()).await.map(drop));
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! `unumd serve`: runs a replica as a system service, with signal handling and service manager notifications.
 //!
 //! SIGINT and SIGTERM stop the replica at any time, including during startup. SIGHUP reloads the configuration file,
-//! as does an edit of it. SIGUSR1 reports the replica's status.
+//! as does an edit of it with `--watch-config`. SIGUSR1 reports the replica's status.
 
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -14,7 +14,6 @@ use sd_notify::NotifyState;
 use unum_common::process;
 use unum_host::log_writer::LogLines;
 use unum_host::{Program, signal};
-use unum_raft::AlarmKind;
 use unum_sdk::Invalid;
 
 use crate::bootstrap::auto_id::{AutoFlags, AutoId};
@@ -32,13 +31,24 @@ const WORDS_MAX: usize = 8;
 /// Timeout for delivering the shutdown notification.
 const END_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// The flags of `unumd serve` that [`Flags`] lacks.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ServeFlags {
+    /// Set with `--id auto`.
+    pub auto_id: Option<AutoFlags>,
+    /// `--config`
+    pub config: Option<PathBuf>,
+    /// `--watch-config`
+    pub watch_config: bool,
+}
+
 /// Runs the replica until it is signalled to stop or fails.
 ///
 /// # Errors
 /// If startup fails or the replica has a fatal error.
 pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
-    crate::bootstrap::restore::reject_format_1(&flags)?;
-    serve(flags, None, config, telemetry, program).await
+    run_with(flags, ServeFlags { config, ..ServeFlags::default() }, telemetry, program).await
 }
 
 /// Like [`run`], for `--id auto`. `flags.id` is ignored.
@@ -52,8 +62,22 @@ pub async fn run_with_auto_id(
     telemetry: Telemetry,
     program: &Program,
 ) -> anyhow::Result<()> {
+    run_with(flags, ServeFlags { auto_id: Some(auto), config, watch_config: false }, telemetry, program).await
+}
+
+/// Like [`run`] or [`run_with_auto_id`], with all flags.
+///
+/// # Errors
+/// Those of [`run_with_auto_id`].
+pub async fn run_with(flags: Flags, more: ServeFlags, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
+    let ServeFlags { auto_id, config, watch_config } = more;
+    let Some(auto) = auto_id else {
+        crate::bootstrap::restore::reject_format_1(&flags)?;
+        return serve(flags, None, config, watch_config, telemetry, program).await;
+    };
     let auto = AutoId::new(flags.clone(), auto, &read(config.as_deref())?)?;
-    serve(flags, Some(&auto), config, telemetry, program).await.map_err(|error| auto.retire_if_rejected(error))
+    let served = serve(flags, Some(&auto), config, watch_config, telemetry, program).await;
+    served.map_err(|error| auto.retire_if_rejected(error))
 }
 
 /// Keeps a new replica from writing among the files of a database that it was meant to monitor.
@@ -89,12 +113,13 @@ async fn serve(
     flags: Flags,
     auto: Option<&AutoId>,
     config: Option<PathBuf>,
+    watch_config: bool,
     telemetry: Telemetry,
     program: &Program,
 ) -> anyhow::Result<()> {
     reject_database_directory(&flags.data_dir)?;
     // Watch before reading, so that no edit is missed.
-    let mut edits = pin!(config::edits(config.clone()));
+    let mut edits = pin!(config::edits(config.clone().filter(|_| watch_config)));
     let file = read(config.as_deref())?;
     let initial_flags = file.replica.clone();
     // Install the handlers now. Until this point, a signal terminates the process.
@@ -153,11 +178,7 @@ async fn serve(
                 break Some(why);
             }
             why = &mut membership => break Some(why),
-            () = hangups.next() => {
-                // Start over, or the edit that preceded the signal would be loaded twice.
-                edits.set(config::edits(config.clone()));
-                reload(&replica, config.as_deref(), &initial_flags);
-            }
+            () = hangups.next() => reload(&replica, config.as_deref(), &initial_flags),
             Some(()) = edits.next() => reload(&replica, config.as_deref(), &initial_flags),
             () = questions.next() => describe(&replica, &log),
             () = manager.next() => manager.notify_status(&replica).await,
@@ -186,11 +207,11 @@ fn reload(replica: &Replica, config: Option<&Path>, initial_flags: &toml::Table)
         let changed_flags = (file.replica != *initial_flags).then_some("[replica]");
         Ok(replica.reload(file)?.into_iter().chain(changed_flags).collect::<Vec<_>>())
     });
-    let unapplied = match &reloaded {
-        Ok(at_start) => (!at_start.is_empty()).then_some(at_start.len() as u64),
-        Err(_) => Some(0),
-    };
-    replica.group().raise(AlarmKind::ConfigNotApplied, unapplied);
+    replica.set_reload_problem(match &reloaded {
+        Ok(at_start) if at_start.is_empty() => None,
+        Ok(at_start) => Some(format!("the configuration needs a restart to apply {}", at_start.join(", "))),
+        Err(error) => Some(format!("the configuration was not reloaded: {error}")),
+    });
     match reloaded {
         Ok(at_start) if at_start.is_empty() => tracing::info!("configuration reloaded and applied"),
         Ok(at_start) => {

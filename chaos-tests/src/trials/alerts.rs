@@ -104,13 +104,9 @@ fn doctor_fails_with(cluster: &Cluster, alarm: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes a configuration file for `replica` alone, which must have had one when it started.
-fn write_config(cluster: &Cluster, replica: u64, config: &str) -> std::io::Result<()> {
-    std::fs::write(cluster.dir().join(format!("unum-{replica}.toml")), config)
-}
-
+/// Rewrites the shared configuration file, and makes only `replica` reload it.
 fn reload(cluster: &Cluster, replica: u64, config: &str) -> anyhow::Result<()> {
-    write_config(cluster, replica, config)?;
+    std::fs::write(cluster.dir().join("unum.toml"), config)?;
     cluster.signal(replica, "HUP")
 }
 
@@ -222,7 +218,6 @@ async fn with_impaired_leader(
     set_impaired: impl Fn(&Cluster, u64, bool) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { clocks, ..Setup::plain(3, &operator.config) })?;
-    (1..=3).try_for_each(|id| write_config(&cluster, id, &operator.config))?;
     cluster.start_all().await?;
     let client = cluster.client_of_all()?;
     let _node = add_problem(&client, "high").await?;

@@ -4,7 +4,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, WAIT_TIMEOUT, binary, until};
 use unum_chaos_tests::harness::query::{number, reaches};
 
 /// The time limit for exiting on SIGTERM. `BUSY` adds slack for a loaded machine.
@@ -95,20 +95,26 @@ async fn signals_reload_the_config_and_log_the_status() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn edited_config_is_reloaded_or_raises_an_alarm() -> anyhow::Result<()> {
-    let cluster = Cluster::start(1).await?;
+async fn only_a_watched_config_is_reloaded_without_a_signal() -> anyhow::Result<()> {
+    const ROWS_MAX: &str = "SELECT value FROM cluster_config WHERE `key` = 'sql.result_rows_max'";
+    let unwatched = Cluster::start_with(1, "[sql]\nresult_rows_max = 600\n").await?;
+    std::fs::write(unwatched.dir().join("unum.toml"), "[sql]\nresult_rows_max = 900\n")?;
+    let env = vec![("UNUMD_WATCH_CONFIG".to_owned(), "true".to_owned())];
+    let mut cluster = Cluster::prepare_with(Setup { env, ..Setup::plain(1, "") })?;
+    cluster.start_all().await?;
     let (client, file) = (cluster.client(1)?, cluster.dir().join("unum.toml"));
-    let alarm = "SELECT CONCAT(value) AS v FROM alarms WHERE alarm = 'config_not_applied'";
-    let rows_max = "SELECT value FROM cluster_config WHERE `key` = 'sql.result_rows_max'";
+    let problem = |text: &str| format!("SELECT node_id FROM cluster_agents WHERE message LIKE '%{text}%'");
 
     std::fs::write(&file, "[sql]\nmisspelled = 1\n")?;
-    reaches(&client, alarm, &["0"]).await?;
+    reaches(&client, &problem("misspelled"), &["unum_1"]).await?;
     std::fs::write(&file, "[sql]\nresult_rows_max = 700\n[raft]\nheartbeat_interval_ms = 50\n")?;
-    reaches(&client, alarm, &["1"]).await?;
-    reaches(&client, rows_max, &["700"]).await?;
+    reaches(&client, &problem("raft.heartbeat_interval_ms"), &["unum_1"]).await?;
+    reaches(&client, ROWS_MAX, &["700"]).await?;
     std::fs::write(&file, "[sql]\nresult_rows_max = 800\n")?;
-    reaches(&client, alarm, &[]).await?;
-    reaches(&client, rows_max, &["800"]).await
+    reaches(&client, ROWS_MAX, &["800"]).await?;
+    reaches(&client, &problem("configuration"), &[]).await?;
+    // The other replica has had the time of three reloads.
+    reaches(&unwatched.client(1)?, ROWS_MAX, &["600"]).await
 }
 
 /// The sd_notify protocol: a socket named in the environment, and one assignment per line.

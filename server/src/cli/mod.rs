@@ -149,6 +149,9 @@ pub(super) struct ServeArgs {
     /// TOML file with server settings and default values for these flags. See docs/SETTINGS.md.
     #[arg(long)]
     pub(super) config: Option<PathBuf>,
+    /// Reload the --config file whenever it changes, not only on SIGHUP.
+    #[arg(long, requires = "config")]
+    pub(super) watch_config: bool,
 }
 
 #[derive(Debug, Args)]

@@ -144,19 +144,21 @@ pub struct Settings(Arc<Mutex<Running>>);
 struct Running {
     options: Options,
     next: File,
+    /// Why the last reload is not fully in effect.
+    reload_problem: Option<String>,
 }
 
 impl Settings {
     /// Starts from the options with which the replica was launched.
     pub fn new(options: Options) -> Self {
         let next = options.file.clone();
-        Self(Arc::new(Mutex::new(Running { options, next })))
+        Self(Arc::new(Mutex::new(Running { options, next, reload_problem: None })))
     }
 
     /// Changes one setting, either immediately or for the next restart.
     pub fn set(&self, key: &str, value: &str) -> ConfigOutcome {
         let mut running = self.0.lock();
-        let Running { options, next } = &mut *running;
+        let Running { options, next, .. } = &mut *running;
         let rejected = |invalid: Invalid| ConfigOutcome::Rejected(invalid.to_string());
         match find(key) {
             Err(invalid) => rejected(invalid),
@@ -205,6 +207,14 @@ impl Settings {
         running.options = applied(&running.options, now);
         running.next = next;
         Ok(at_start)
+    }
+
+    pub(crate) fn set_reload_problem(&self, problem: Option<String>) {
+        self.0.lock().reload_problem = problem;
+    }
+
+    pub(crate) fn reload_problem(&self) -> Option<String> {
+        self.0.lock().reload_problem.clone()
     }
 
     /// Whether `sql.redact_statements` is on.

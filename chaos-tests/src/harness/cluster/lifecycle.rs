@@ -79,9 +79,6 @@ impl Cluster {
                 vec!["--join".to_owned(), other.unwrap_or(&self.members[0]).addr.clone()]
             }
         };
-        // The replicas share a configuration file, unless the test has written `unum-ID.toml`.
-        let own_config = self.dir().join(format!("unum-{id}.toml"));
-        let config = if own_config.exists() { &own_config } else { &self.config };
         let args = [
             "serve",
             "--id",
@@ -97,7 +94,7 @@ impl Cluster {
             "--http-listen",
             &member.http_addr,
             "--config",
-            &config.to_string_lossy(),
+            &self.config.to_string_lossy(),
         ];
         let secured = match &self.authority {
             Some(authority) => {

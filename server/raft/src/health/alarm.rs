@@ -67,9 +67,6 @@ pub enum AlarmKind {
     /// A recent sample was still unwritten when the next one was due. Value: how long the sample had waited, in
     /// seconds.
     HistoryBehind,
-    /// The configuration file is not fully in effect. Value: the number of changes that need a restart, or 0 if the
-    /// reload failed.
-    ConfigNotApplied,
 }
 
 pub(crate) const ORIGINAL_RUNNING: &str = "a restored cluster and its original are both running, and each may have writes \
@@ -78,7 +75,7 @@ pub(crate) const ORIGINAL_RUNNING: &str = "a restored cluster and its original a
 
 impl AlarmKind {
     /// Every kind of alarm.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 26] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -105,7 +102,6 @@ impl AlarmKind {
         Self::ClockOffset,
         Self::OldClusterRunning,
         Self::HistoryBehind,
-        Self::ConfigNotApplied,
     ];
 
     /// The name used in SQL and in `docs/MONITORING.md`.
@@ -137,7 +133,6 @@ impl AlarmKind {
             Self::ClockOffset => "clock_offset",
             Self::OldClusterRunning => "old_cluster_running",
             Self::HistoryBehind => "history_behind",
-            Self::ConfigNotApplied => "config_not_applied",
         }
     }
 
@@ -247,16 +242,6 @@ impl fmt::Display for Alarm {
                 f,
                 "a history sample was still unwritten after {value} s, so samples are late or skipped; give this \
                  replica more CPU or a faster disk, or raise the sample interval"
-            ),
-            AlarmKind::ConfigNotApplied if value == 0 => write!(
-                f,
-                "the configuration could not be reloaded, so the previous settings stay in effect and a restart may \
-                 fail; this replica's log has the cause"
-            ),
-            AlarmKind::ConfigNotApplied => write!(
-                f,
-                "{value} of the changes in the configuration file take effect only after a restart; this replica's \
-                 log lists them"
             ),
             AlarmKind::HistoryIncomplete => write!(
                 f,

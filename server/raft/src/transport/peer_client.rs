@@ -396,7 +396,6 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::ClockOffset, wire::alarm::Kind::ClockOffset),
     (AlarmKind::OldClusterRunning, wire::alarm::Kind::OldClusterRunning),
     (AlarmKind::HistoryBehind, wire::alarm::Kind::HistoryBehind),
-    (AlarmKind::ConfigNotApplied, wire::alarm::Kind::ConfigNotApplied),
 ];
 
 impl From<Alarm> for wire::Alarm {

@@ -30,7 +30,6 @@ pub(super) fn classify(alarm: &Alarm) -> (&'static str, Verdict, &'static str) {
         "no_signer" => (CERTIFICATES, Failed, REISSUE),
         "insecure" => (CERTIFICATES, Warning, "enable mTLS; see docs/SECURITY.md#enable-mtls-on-an-existing-cluster"),
         "catalog_full" => (OTHER, Warning, "query catalog_usage, then drop data or raise limits.catalog_bytes_max"),
-        "config_not_applied" => (OTHER, Warning, "check that replica's log, then correct the file or restart it"),
         "history_behind" => (OTHER, Warning, "add CPU, use a faster disk, or raise the sample interval"),
         "history_incomplete" => (OTHER, Warning, "wait for the copy, and start or remove unreachable members"),
         "history_lost" => (OTHER, Warning, "restore the history directory; see docs/HISTORY.md"),
