@@ -429,16 +429,18 @@ async fn long_down_nodes_are_reaped_and_return_on_push() -> anyhow::Result<()> {
 async fn silent_ephemeral_node_is_removed_and_causes_no_warning() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
-    for (id, label) in [("lasting", "zone"), ("pod", "unum.ephemeral")] {
+    for (id, is_ephemeral) in [("lasting", false), ("pod", true)] {
         let mut node = NodeDescription::new(NodeKey::parse("test", id)?);
         node.ttl_ms = 500;
-        node.labels.insert(label.to_owned(), "true".to_owned());
+        node.labels.insert("unum.ephemeral".to_owned(), is_ephemeral.to_string());
         client.publisher(node).push(counter(1)).await?;
     }
     for (id, expected) in [("pod", "removed"), ("lasting", "down")] {
         until(expected, async || status(&client, id).await.filter(|status| status == expected)).await?;
     }
-    let warnings = client.query("SELECT id FROM nodes").await?.warnings.join("\n");
+    let result = client.query("SELECT id FROM nodes").await?;
+    assert_eq!(result.nodes_total as usize, result.row_count());
+    let warnings = result.warnings.join("\n");
     assert!(warnings.contains("test/lasting") && !warnings.contains("test/pod"), "{warnings}");
     Ok(())
 }

@@ -117,6 +117,8 @@ impl ReadContext {
     pub fn warnings<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>, max: usize) -> Vec<String> {
         let tables: Vec<_> = tables.into_iter().collect();
         let nodes = self.nodes_of(tables.iter().copied()).into_iter().filter_map(|key| self.state.nodes.get(key));
+        // A removed node's row is final, not out of date.
+        let nodes = nodes.filter(|node| node.status != NodeStatus::Removed);
         let silent: Vec<_> = nodes.filter(|node| self.status_in(node, &tables) != NodeStatus::Up).collect();
         let warning = |node: &&Arc<unum_catalog::Hashed<Node>>| {
             // A program that publishes its own tables has no sources.

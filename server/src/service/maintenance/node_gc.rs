@@ -16,10 +16,10 @@ use crate::service::builtin_tables::replica_named;
 /// How often to check for removed replicas.
 const REPLICAS_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The label of a node that ends with its process, such as a Kubernetes pod. Its value is ignored.
+/// The label that is `true` for a node that ends with its process, such as a Kubernetes pod.
 const EPHEMERAL_LABEL: &str = "unum.ephemeral";
 
-/// How often to check for ephemeral nodes. It is well below the SDKs' shortest TTL.
+/// How often to check for ephemeral nodes. A node with a shorter TTL can be down before it is removed.
 const EPHEMERAL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum nodes per command.
@@ -80,7 +80,7 @@ fn is_abandoned(node: &Node, now_us: i64) -> bool {
         NodeStatus::Down => true,
         NodeStatus::Up | NodeStatus::Removed => false,
     };
-    is_silent && node.description.labels.contains_key(EPHEMERAL_LABEL)
+    is_silent && node.description.labels.get(EPHEMERAL_LABEL).is_some_and(|value| value == "true")
 }
 
 /// A failure is only logged, because the caller's next round tries again.

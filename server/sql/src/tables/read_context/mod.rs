@@ -300,11 +300,7 @@ impl ReadContext {
                 }
                 Some(Source::System(table)) => match table.reads {
                     Reads::Nothing => {}
-                    // A removed node's row is final too.
-                    Reads::Nodes => {
-                        let present = self.state.nodes.iter().filter(|(_, node)| node.status != NodeStatus::Removed);
-                        nodes.extend(present.map(|(key, _)| key));
-                    }
+                    Reads::Nodes => nodes.extend(self.state.nodes.keys()),
                     Reads::Pushed(AUDIT_TABLE) => nodes.extend(pushed_audit_log::nodes(self)),
                     Reads::Pushed(name) => {
                         let pushed = name.parse::<TableName>().ok().and_then(|name| self.table(&name));
