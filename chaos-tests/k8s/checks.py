@@ -70,7 +70,9 @@ def every_workload_publishes(node: Node) -> None:
 
 
 def certificates_cover_the_names_of_the_service(node: Node) -> None:
-    for name in "unum", "unum.default", "unum.default.svc", "unum.default.svc.cluster.local", "localhost", "127.0.0.1":
+    domains = "", ".default", ".default.svc", ".default.svc.cluster.local"
+    names = [service + domain for service in ("unum", "unum-any") for domain in domains]
+    for name in [*names, "localhost", "127.0.0.1"]:
         expect(node.sh(f"{CURL} --connect-to ::unum: https://{name}:7401/readyz"), "ready")
 
 
@@ -156,13 +158,13 @@ def replaced_pods_inherit_settings_and_leave_no_alert(node: Node) -> None:
 def console_and_stale_reads_answer_without_a_quorum(node: Node) -> None:
     node.sh("kubectl scale statefulset unum --replicas=1; kubectl wait --for=delete --timeout=5m pod/unum-{1,2}")
     try:
-        # Long enough for a failing readiness probe to take the pod out of the Service.
-        stale = _sql("SELECT value > 30 FROM alarms WHERE alarm = 'no_leader'").replace(
-            "sql", "sql --consistency stale", 1
+        node.sh("kubectl wait --for=condition=Ready=false --timeout=5m pod/unum-0")
+        stale = _sql("SELECT COUNT(*) FROM alarms WHERE alarm = 'no_leader' AND replica = 1").replace(
+            "sql", "sql --endpoints unum-any:7400 --consistency stale", 1
         )
         node.until("a stale read reports the outage", f"{stale} | grep -x 1")
-        node.sh(f"{CURL} https://unum:7401/ | grep app.js")
-        query = f"{CURL} --user dba:{PASSWORD} https://unum:7401/v1/query --json"
+        node.sh(f"{CURL} https://unum-any:7401/ | grep app.js")
+        query = f"{CURL} --user dba:{PASSWORD} https://unum-any:7401/v1/query --json"
         read = {"sql": "SELECT id FROM nodes WHERE node_type = 'postgres'", "timeout_ms": 3000}
         result = node.sh(f"{query} {shlex.quote(json.dumps(read | {'consistency': 'stale'}))}")
         expect(json.loads(result)["rows"], [{"id": "main"}])

@@ -18,7 +18,8 @@ def install(node: Node) -> None:
     for number in range(3):
         node.until("the replica waits for `unum init`", f"kubectl logs unum-{number} | grep 'run `unum init` once'")
     node.sh(f"export UNUM_PASSWORD={PASSWORD}\n{bootstrap}")
-    node.sh("""echo "$(kubectl get service unum -o jsonpath={.spec.clusterIP}) unum" >>/etc/hosts""")
+    for name in "unum", "unum-any":
+        node.sh(f"""echo "$(kubectl get service {name} -o jsonpath={{.spec.clusterIP}}) {name}" >>/etc/hosts""")
     node.sh("kubectl rollout status statefulset unum --timeout=5m")
     node.sh(f"""runuser -u postgres -- psql -v ON_ERROR_STOP=1 -c "CREATE EXTENSION pg_stat_statements" \
         -c "CREATE ROLE unum LOGIN PASSWORD '{PASSWORD}' IN ROLE pg_monitor" """)

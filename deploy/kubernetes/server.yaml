@@ -1,6 +1,6 @@
 # The Unum replicas. They need the Secret unum-authority; see docs/KUBERNETES.md.
 
-# Stable DNS names for the pods. A pod needs a quorum to start, so the names must resolve before the pods are ready.
+# Stable DNS names for the pods. Readiness requires a quorum, so the names must resolve before the pods are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -20,6 +20,20 @@ kind: Service
 metadata:
   name: unum
 spec:
+  selector:
+    app.kubernetes.io/name: unum
+  ports:
+    - {name: grpc, port: 7400, targetPort: grpc}
+    - {name: http, port: 7401, targetPort: http}
+    - {name: mysql, port: 7406, targetPort: mysql}
+---
+# The address for the console and stale reads without a quorum, when no pod is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: unum-any
+spec:
+  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: unum
   ports:
@@ -106,7 +120,9 @@ spec:
             - name: UNUMD_AUTHORITY
               value: /etc/unum/authority
             - name: UNUMD_CERT_HOSTS
-              value: unum,unum.$(POD_NAMESPACE),unum.$(POD_NAMESPACE).svc,unum.$(POD_NAMESPACE).svc.cluster.local,localhost,127.0.0.1
+              value: "localhost,127.0.0.1,\
+                unum,unum.$(POD_NAMESPACE),unum.$(POD_NAMESPACE).svc,unum.$(POD_NAMESPACE).svc.cluster.local,\
+                unum-any,unum-any.$(POD_NAMESPACE),unum-any.$(POD_NAMESPACE).svc,unum-any.$(POD_NAMESPACE).svc.cluster.local"
             - name: UNUMD_LISTEN
               value: 0.0.0.0:7400
             - name: UNUMD_HTTP_LISTEN
@@ -123,20 +139,18 @@ spec:
             - {name: http, containerPort: 7401}
             - {name: peer, containerPort: 7402}
             - {name: mysql, containerPort: 7406}
-          # A new pod gets clients, and a rolling restart continues, only once the replica has caught up with a quorum.
+          # A replica does not serve HTTP while it loads its data, or waits for a quorum to give it an ID.
           startupProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /livez, port: http}
             periodSeconds: 5
-            timeoutSeconds: 2
             failureThreshold: 720
           livenessProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Not /readyz: without a quorum, the Service would lose all pods, and with them the console and stale reads.
           readinessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /readyz, port: http}
             periodSeconds: 5
             timeoutSeconds: 2
           # Keeps serving until the Service has stopped sending new connections.

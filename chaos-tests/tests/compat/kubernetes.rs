@@ -77,8 +77,8 @@ impl Deployment {
 
     async fn until_waiting_for_init(&mut self, pods: &[&str]) -> anyhow::Result<()> {
         for pod in pods {
-            self.node.until(&format!("{pod} is live"), |node| node.probe(pod, "livenessProbe").then_some(())).await?;
-            ensure!(!self.node.probe(pod, "startupProbe"), "{pod} would enter the Service");
+            self.node.until(&format!("{pod} starts"), |node| node.probe(pod, "startupProbe").then_some(())).await?;
+            ensure!(self.node.probe(pod, "livenessProbe") && !self.node.probe(pod, "readinessProbe"));
             ensure!(self.node.log(pod).contains("run `unum init` once"), "{}", self.node.log(pod));
         }
         Ok(())
@@ -103,7 +103,7 @@ impl Deployment {
         *ids = node.until(&format!("{ids:?} and new IDs for {new:?} are the voters"), converged).await?;
         used.extend(ids.values());
         for pod in ids.keys() {
-            node.until(&format!("{pod} has started"), |node| node.probe(pod, "startupProbe").then_some(())).await?;
+            node.until(&format!("{pod} is ready"), |node| node.probe(pod, "readinessProbe").then_some(())).await?;
         }
         let rows = node.until("the data is read", |node| query(node, "SELECT bird, age FROM cluster_canary").ok());
         assert_eq!(rows.await?, ["robin\t3"]);
@@ -184,7 +184,7 @@ async fn lost_volumes_are_replaced_only_with_a_quorum() -> anyhow::Result<()> {
         // Waiting for a quorum must not delay shutdown.
         set.node.delete(pod)?;
     }
-    assert!(set.node.probe("unum-2", "readinessProbe"), "the last pod would leave the Service");
+    assert!(!set.node.probe("unum-2", "readinessProbe"), "a pod without a quorum would stay in the Service");
     let sql = "SELECT bird, (SELECT SUM(id) FROM replicas) AS ids FROM cluster_canary";
     let stale = unum(&set.node, &["sql", "--consistency", "stale", "--format", "tsv", "-e", sql], "")?;
     assert_eq!(stale, format!("bird\tids\nrobin\t{}\n", set.ids.values().sum::<u64>()));
