@@ -28,8 +28,8 @@ def recovering_proxy(endpoint, accepts):
 
     def serve():
         time.sleep(0 if accepts else OUTAGE_S)
-        listener.listen()
         with suppress(OSError):
+            listener.listen()
             while True:
                 with listener.accept()[0] as client:
                     if time.monotonic() < recovers_at:
@@ -62,7 +62,17 @@ def watch_once(client):
 )
 def test_call_outlasts_an_outage(endpoint, certs, accepts, call, expected):
     with recovering_proxy(endpoint, accepts) as address:
-        assert call(Client(address, certs=certs)) == expected
+        assert call(Client(address, certs=certs, retry_for=30)) == expected
+
+
+def test_by_default_only_a_client_that_has_reached_the_cluster_retries(endpoint, certs):
+    with recovering_proxy(endpoint, accepts=False) as address, pytest.raises(errors.OperationalError, match="refused"):
+        Client(address, certs=certs).query("SELECT 1")
+    client = Client(endpoint, certs=certs)
+    client.query("SELECT id FROM nodes")
+    with recovering_proxy(endpoint, accepts=False) as address:
+        client._transport.addresses = Client(address)._transport.addresses
+        assert client.query("SELECT 1 AS n").rows == [{"n": 1}]
 
 
 def test_refused_write_fails_after_retry_for_with_a_known_outcome():

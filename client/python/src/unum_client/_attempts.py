@@ -17,12 +17,23 @@ def is_overload(error: errors.Error) -> bool:
 
 
 class Attempts:
-    """The retry state of one call. A call in the background continues the `backoff` of earlier ones."""
+    """The retry state of one call. A call in the background continues the `backoff` of earlier ones.
 
-    def __init__(self, transport: Transport, retry_for: float, *, writes: bool, backoff: Backoff | None = None) -> None:
+    Unless the call `reconnects`, it fails once every endpoint has refused its first connection.
+    """
+
+    def __init__(
+        self,
+        transport: Transport,
+        retry_for: float,
+        *,
+        writes: bool,
+        reconnects: bool = False,
+        backoff: Backoff | None = None,
+    ) -> None:
         self.replica = transport.preferred
         self.may_have_written = False
-        self._transport, self._writes = transport, writes
+        self._transport, self._writes, self._reconnects = transport, writes, reconnects
         self._backoff, self._is_interactive = backoff or Backoff(INTERACTIVE_PAUSE_MAX_S), backoff is None
         # The current round: its start, its number of attempts, and the longest delay that they were given.
         self._began, self._tried, self._delay_s = time.monotonic(), 0, 0.0
@@ -41,8 +52,7 @@ class Attempts:
         is_ambiguous = isinstance(error, NoResponseError) or error.status == 504
         self.may_have_written |= self._writes and is_ambiguous
         self._count += 1
-        # In the background, the caller reports an outage at once, and retries by itself.
-        self._hopeless += isinstance(error, NotConnectedError) and not (error._may_pass and self._is_interactive)
+        self._hopeless += isinstance(error, NotConnectedError) and not (error._may_pass and self._reconnects)
         self._costly += error.code in COSTLY_CODES
         # After 412, a push retries with a newer revision, which is safe only if no attempt can have been applied.
         should_retry = error.status == 412 and not self.may_have_written

@@ -36,6 +36,13 @@ _READ = re.compile(
 _PUSH_BYTES_PER_S = 1 << 20
 
 
+class _Default(int):
+    """The default of an argument, as opposed to the same number from the caller."""
+
+
+_RETRY_FOR_S = _Default(30)
+
+
 @dataclass(frozen=True)
 class Result(AttributeHint):
     """A complete query result. Iterating over it yields the rows."""
@@ -84,6 +91,7 @@ class Client(AttributeHint):
 
     `endpoints` are the replicas' HTTP addresses. `certs` enables TLS, and is a directory from `unum cert issue` or an
     SSL context. `timeout` limits one attempt, and no attempt starts after `retry_for`; both are in seconds.
+    A refused connection is retried if the client has reached the cluster before, or if `retry_for` is given.
     """
 
     _hint = "use query, push or watch, or unum_client.connect for cursors and pandas.read_sql"
@@ -97,7 +105,7 @@ class Client(AttributeHint):
         password: str = "",
         consistency: str = "linearizable",
         timeout: float = 10,
-        retry_for: float = 30,
+        retry_for: float = _RETRY_FOR_S,
     ) -> None:
         if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
             raise InterfaceError(f"invalid timeout {timeout!r}; pass a positive number of seconds")
@@ -121,7 +129,7 @@ class Client(AttributeHint):
         body = self._statement(sql, parameters, consistency=self._consistency)
         headers = {"Idempotency-Key": uuid.uuid4().hex}
         writes = not _READ.match(sql)
-        attempts = Attempts(self._transport, self._retry_for, writes=writes)
+        attempts = self._attempts(writes=writes)
         while True:
             try:
                 with self._transport.post(attempts.replica, "/v1/query", body, headers, self._timeout) as response:
@@ -165,7 +173,7 @@ class Client(AttributeHint):
         pairs += [("label", f"{name}={value}") for name, value in (labels or {}).items()]
         headers = {"Idempotency-Key": uuid.uuid4().hex}
         timeout = self._timeout + len(body) / _PUSH_BYTES_PER_S
-        attempts = Attempts(self._transport, self._retry_for, writes=True)
+        attempts = self._attempts(writes=True)
         while True:
             if not attempts.may_have_written:
                 path = f"/v1/push?{urlencode(pairs, doseq=True)}&since_revision={self._transport.revision}"
@@ -205,9 +213,14 @@ class Client(AttributeHint):
                         attempts = None
                         yield batch
             except Error as error:
-                attempts = attempts or Attempts(self._transport, self._retry_for, writes=False)
+                attempts = attempts or self._attempts(writes=False)
                 attempts.replica = replica
                 attempts.failed(error)
+
+    def _attempts(self, *, writes: bool) -> Attempts:
+        # An address that has never answered is probably wrong, so by default it is reported at once.
+        reconnects = self._transport.revision > 0 or self._retry_for is not _RETRY_FOR_S
+        return Attempts(self._transport, self._retry_for, writes=writes, reconnects=reconnects)
 
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
         options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
