@@ -176,6 +176,27 @@ async fn sighup_makes_the_agent_reload_its_files() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_with_a_config_file_warns_that_its_state_is_elsewhere() -> anyhow::Result<()> {
+    let (cluster, dir) = (Cluster::start(1).await?, tempfile::tempdir()?);
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let node = "[[node]]\ntype = 'app'\nid = 'a'\n[[node.source]]\nkind = 'command'\ntable = 't'\ncommand = 'true'\n";
+    std::fs::write(path("agent.toml"), node)?;
+    let args = [
+        format!("XDG_STATE_HOME={}", path("default")),
+        binary("unum")?.display().to_string(),
+        "agent".to_owned(),
+        format!("--config={}", path("agent.toml")),
+        format!("--state-dir={}", path("given")),
+        format!("--endpoints={}", cluster.member(1).addr),
+    ];
+    let agent = Process::spawn(Path::new("env"), &args, &dir.path().join("agent.log"))?;
+    let instance = path("default/unum/agent-app-a.instance");
+    let warning = format!("the nodes' state is in {}", path("default/unum"));
+    let has_both = async || (Path::new(&instance).exists() && agent.log().contains(&warning)).then_some(());
+    until("the agent uses and names the default directory", has_both).await
+}
+
 /// A failing command is reported and does not affect the other tables.
 #[tokio::test(flavor = "multi_thread")]
 async fn command_output_is_published_as_tables() -> anyhow::Result<()> {

@@ -142,13 +142,23 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         let file = AgentFile::new(&state_dir.join(CONFIG_FILE))?;
         file.create()?;
         manifest = Some(Manifest::load(file.path(), program).await?);
-        host.identity.name_after(container::host_name(&state_dir)?);
     }
-    let node = config.is_none().then(|| host.identity.node()).transpose()?;
     let endpoints = manifest.as_ref().map(Manifest::endpoints).unwrap_or_default();
     let flags = enrollment::complete(connection, endpoints, token.as_ref(), &state_dir)?;
     let Some((end, hangups)) = signals else { return run_checks(manifest, flags, program).await };
 
+    // After `--check` has returned, because it may run in a temporary container whose name must not be saved.
+    if is_default {
+        host.identity.name_after(container::host_name(&state_dir)?);
+    }
+    let node = config.is_none().then(|| host.identity.node()).transpose()?;
+    if config.is_some() && manifest.as_ref().and_then(Manifest::state_dir).is_none() && state_dir != state_directory() {
+        tracing::warn!(
+            "with --config, --state-dir and UNUM_STATE_DIR apply only to certificates, and the nodes' state is in {}; \
+             to move it, set state_dir in the file",
+            state_directory().display()
+        );
+    }
     let connection = Connection::from(flags);
     if let Some(token) = &token {
         tokio::select! {
