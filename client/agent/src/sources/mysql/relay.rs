@@ -8,10 +8,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use mysql_async::consts::CapabilityFlags;
+use mysql_common::io::ParseBuf;
+use mysql_common::packets::HandshakePacket;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-/// More than the part of a greeting that precedes its capabilities.
+/// More than a greeting has.
 const PEEK_BYTES: usize = 256;
 
 const PROTOCOL_VERSION: u8 = 10;
@@ -63,13 +65,12 @@ async fn listen() -> io::Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await
 }
 
-/// Returns `None` if the packet is cut off or is not a greeting.
+/// Returns `None` if the packet is cut off before its capabilities, or is not a greeting.
 fn offers_tls(packet: &[u8]) -> Option<bool> {
-    let [_, _, _, 0, PROTOCOL_VERSION, rest @ ..] = packet else { return None };
-    // The server's version ends with a zero. The connection ID, 8 bytes of the scramble and a filler follow.
-    let start = rest.iter().position(|byte| *byte == 0)? + 14;
-    let capabilities = u16::from_le_bytes(*rest.get(start..)?.first_chunk()?);
-    Some(u32::from(capabilities) & CapabilityFlags::CLIENT_SSL.bits() != 0)
+    let [_, _, _, 0, payload @ ..] = packet else { return None };
+    let greeting: HandshakePacket<'_> = ParseBuf(payload).parse(()).ok()?;
+    (greeting.protocol_version() == PROTOCOL_VERSION)
+        .then(|| greeting.capabilities().contains(CapabilityFlags::CLIENT_SSL))
 }
 
 #[cfg(test)]
@@ -79,9 +80,10 @@ mod tests {
     #[test]
     fn only_a_greeting_with_its_capabilities_decides() {
         for (capabilities, expected) in [(b"\xfe\xf7", false), (b"\xff\xff", true)] {
-            let packet = [b"\x5a\0\0\0\x0a5.5.5-10.11.6-MariaDB\0\x08\0\0\0abcdefgh\0", &capabilities[..]].concat();
-            assert_eq!(offers_tls(&packet), Some(expected));
-            assert!((0..packet.len()).all(|length| offers_tls(&packet[..length]).is_none()));
+            let start = [b"\x5a\0\0\0\x0a5.5.5-10.11.6-MariaDB\0\x08\0\0\0abcdefgh\0", &capabilities[..]].concat();
+            let rest = b"\x2d\x02\0\xff\x81\x15\0\0\0\0\0\0\x1d\0\0\0ijklmnopqrst\0mysql_native_password\0";
+            assert_eq!(offers_tls(&[&start, &rest[..]].concat()), Some(expected));
+            assert!((0..start.len()).all(|length| offers_tls(&start[..length]).is_none()));
         }
         assert_eq!(offers_tls(b"\x17\0\0\0\xff\x10\x04Too many connections"), None);
     }
