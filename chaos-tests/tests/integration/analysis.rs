@@ -7,6 +7,7 @@ use unum_chaos_tests::faults::disk::hold_history_syncs;
 use unum_chaos_tests::findings::{evaluate, rows, without_builtin_rules};
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::harness::host::skip_unless;
+use unum_chaos_tests::harness::query::reaches;
 use unum_chaos_tests::webhook_receiver::Receiver;
 use unum_client::{Client, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 use unum_proto::schemas::current;
@@ -99,28 +100,33 @@ impl Database {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]
-async fn analysis_waits_for_samples_that_take_longer_than_their_interval() -> anyhow::Result<()> {
+async fn rules_wait_for_samples_that_take_longer_than_their_interval() -> anyhow::Result<()> {
     const LACKS_SAMPLES: &str =
-        "SELECT 1 FROM inspection.rules WHERE name = 'incident' AND message LIKE '%no samples are being taken'";
+        "SELECT name FROM inspection.rules WHERE message LIKE '%no samples are being taken' ORDER BY name";
+    const RULE: &str = "CREATE RULE sampled SEVERITY INFO AS SELECT node_type, node_id, 'waits' AS item, 1 AS value, \
+                        NULL AS reference FROM history.lock_waits WHERE FALSE";
     if skip_unless(&["strace", "-o", "/dev/null", "true"]) {
         return Ok(());
     }
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
     let _database = Database::start(&client).await?;
+    client.query(RULE).await?;
     // A sample has two syncs, so it takes longer than its interval and the grace period of 5 s together.
     let tracer = hold_history_syncs(&cluster, 1, Duration::from_secs(4)).await?;
     client.query("ALTER HISTORY ON").await?;
     client.query("ALTER HISTORY INTERVAL 1 SECOND").await?;
-    let first = async |sql: &str| rows(&client, sql).await.ok()?.into_iter().next();
-    let analyzed = "SELECT 1 FROM inspection.rules WHERE name = 'incident' AND last_sample_id >= 8";
-    until("two slow samples are analyzed", async || first(analyzed).await).await?;
-    assert_eq!(first(LACKS_SAMPLES).await, None);
+    let evaluated = |id: u64| format!("SELECT name FROM inspection.rules WHERE last_sample_id >= {id} ORDER BY name");
+    reaches(&client, &evaluated(7), &["incident", "sampled"]).await?;
+    let has_gone_on = async || {
+        assert_eq!(rows(&client, LACKS_SAMPLES).await.ok()?, [""; 0]);
+        (rows(&client, &evaluated(9)).await.ok()?.len() == 2).then_some(())
+    };
+    until("two more slow samples are evaluated", has_gone_on).await?;
 
     tracer.end(&cluster)?;
     client.query("ALTER HISTORY OFF").await?;
-    until("the rule reports the lack of samples", async || first(LACKS_SAMPLES).await).await?;
-    Ok(())
+    reaches(&client, LACKS_SAMPLES, &["incident", "sampled"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -41,11 +41,18 @@ pub fn owner(rule: &Rule) -> Result<Principal, Error> {
     Ok(Principal::Known(Who::User(user)))
 }
 
+const NO_SAMPLES: &str = "the rule reads history, but no samples are being taken";
+
 /// The result of an evaluation that failed.
 pub fn failed(rule: &Rule, why: &str) -> RuleResult {
     let RuleDefinition { name, reads, .. } = rule.definition.clone().unwrap_or_default();
     let (status, message) = (RuleStatus::Error.into(), shortened(why, TEXT_BYTES_MAX));
     RuleResult { rule: name, rule_version: rule.version, status, message, reads, ..RuleResult::default() }
+}
+
+/// Whether a rule was not evaluated because it reads history, and the state was not a sample's.
+pub fn lacks_sample(result: &RuleResult) -> bool {
+    result.status() == RuleStatus::NoData && result.message == NO_SAMPLES
 }
 
 impl Engine {
@@ -121,8 +128,7 @@ impl Engine {
                 return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, &missing.why) };
             }
             if sampled_at_us.is_none() && inputs.reads_history() {
-                let why = "the rule reads history, but no samples are being taken";
-                return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, why) };
+                return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, NO_SAMPLES) };
             }
             self.rule_results.retain(findings);
             let mut rows = match self.collect(&definition.name, &select, &view, &inputs, memory).await {

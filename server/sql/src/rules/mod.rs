@@ -18,7 +18,7 @@ use unum_proto::stored::RuleDefinition;
 
 #[doc(hidden)]
 pub use self::dependents::RemovedInput;
-pub use self::evaluation::{MEMORY_BYTES_MAX, failed, owner};
+pub use self::evaluation::{MEMORY_BYTES_MAX, failed, lacks_sample, owner};
 pub(crate) use self::inputs::Inputs;
 pub(crate) use self::last_results::LastResults;
 use crate::analysis::CURRENT_INCIDENTS;

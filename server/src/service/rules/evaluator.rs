@@ -22,6 +22,7 @@ use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{Rule, RuleResults, UnsampledResults};
 use unum_raft::Group;
+use unum_sql::rules::lacks_sample;
 
 use super::{POLL_INTERVAL, builtin, follows_incidents, propose, urgent};
 use crate::service::history::HistoryService;
@@ -44,6 +45,8 @@ struct Round {
     state: Arc<State>,
     /// The evaluation time, if the rules run on the current state instead of a sample.
     unsampled_at_us: Option<i64>,
+    /// Whether a slow write has only delayed the next sample. Rules that read history then keep their last result.
+    awaits_sample: bool,
 }
 
 /// An evaluation loop, either for the rules that analyze incidents or for all other rules.
@@ -61,8 +64,9 @@ pub(super) async fn run(group: Group, queries: Arc<QueryService>, history: Histo
 }
 
 async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
-    let start = |round: Round, includes_analyses: bool| {
-        for lane in lanes.iter().filter(|lane| includes_analyses || !lane.is_for_analyses) {
+    let start = |round: Round| {
+        // Every analysis reads history, so such a round would only displace the sample that the lane is waiting for.
+        for lane in lanes.iter().filter(|lane| !(round.awaits_sample && lane.is_for_analyses)) {
             release(lane.next.lock().replace(round.clone()));
             lane.has_next.notify_one();
         }
@@ -74,7 +78,7 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
     loop {
         tokio::select! {
             biased;
-            state = history.next_sample() => start(Round { state, unsampled_at_us: None }, true),
+            state = history.next_sample() => start(Round { state, unsampled_at_us: None, awaits_sample: false }),
             () = ticker::next(POLL_INTERVAL) => {
                 let latest_id = group.state_reader().newest().history().latest_id();
                 lanes.iter().for_each(|lane| lane.discard_before(latest_id));
@@ -99,10 +103,8 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
         }
         if is_sample_overdue(&state, last_round_at.elapsed()) && group.leads_with_majority() {
             (last_round, last_round_at) = (state.revision, Instant::now());
-            // A slow write only delays the next sample. Without a sample, an analysis finds nothing, and its result
-            // would supersede the analysis of the one that is being written.
-            let is_sampling = seen_writing_at.is_some_and(|at| at.elapsed() < SAMPLE_GRACE);
-            start(Round { state, unsampled_at_us: Some(clock::now_us()) }, !is_sampling);
+            let awaits_sample = seen_writing_at.is_some_and(|at| at.elapsed() < SAMPLE_GRACE);
+            start(Round { state, unsampled_at_us: Some(clock::now_us()), awaits_sample });
         }
     }
 }
@@ -139,7 +141,8 @@ impl Lane {
                 if !self.is_for_analyses {
                     metrics::histogram!("unum_rules_round_seconds").record(started.elapsed().as_secs_f64());
                 }
-                release(pending.take_if(|round| self.due(group.state_reader().newest().rules(), round).is_empty()));
+                let is_done = |round: &Round| self.due(group.state_reader().newest().rules(), round).is_empty();
+                release(pending.take_if(|round| round.awaits_sample || is_done(round)));
                 tokio::time::sleep(started.elapsed()).await;
             }
         }
@@ -147,7 +150,7 @@ impl Lane {
 
     /// This lane's enabled rules that existed at the round's revision and have not been evaluated on it, longest-waiting
     /// first.
-    fn due<'a>(&self, rules: &'a Rules, Round { state, unsampled_at_us }: &Round) -> Vec<(&'a str, &'a Rule)> {
+    fn due<'a>(&self, rules: &'a Rules, Round { state, unsampled_at_us, .. }: &Round) -> Vec<(&'a str, &'a Rule)> {
         let is_due = |rule: &Rule| {
             !rule.is_disabled
                 && rule.version <= state.revision
@@ -180,10 +183,14 @@ async fn evaluate(group: &Group, queries: &QueryService, rules: Vec<(&str, &Rule
     while rules.peek().is_some() && group.leads() {
         let (started, mut batch) = (Instant::now(), RuleResults { sample_id, results: Vec::new() });
         for (name, rule) in rules.by_ref() {
-            batch.results.push(queries.evaluate_rule(name, rule, &round.state).await);
+            let result = queries.evaluate_rule(name, rule, &round.state).await;
+            batch.results.extend(Some(result).filter(|result| !(round.awaits_sample && lacks_sample(result))));
             if batch.encoded_len() >= BATCH_BYTES || started.elapsed() >= BATCH_TIME {
                 break;
             }
+        }
+        if batch.results.is_empty() {
+            return;
         }
         let step = match round.unsampled_at_us {
             Some(at_us) => Step::UnsampledResults(UnsampledResults {
