@@ -14,8 +14,7 @@ use super::queue::BATCH_PUSHES;
 
 /// How long after its arrival the first push of a batch may still wait. The time grows with the agents that push per
 /// `WINDOW`, because only a busy cluster needs to trade latency for CPU time.
-const LINGER_PER_AGENT: Duration = Duration::from_micros(150);
-const LINGER_MIN: Duration = Duration::from_millis(30);
+const LINGER_PER_AGENT: Duration = Duration::from_micros(1500);
 const LINGER_MAX: Duration = Duration::from_millis(120);
 
 /// The number of delta pushes at which a batch stops waiting after a futile wait. Other pushes then do not wait.
@@ -31,7 +30,7 @@ const WINDOW: Duration = Duration::from_secs(1);
 
 /// The minimum number of nodes that must push within a `WINDOW` for batches to wait. With fewer nodes, waiting would
 /// rarely add a push.
-const NODES_MIN: usize = 40;
+const NODES_MIN: usize = 25;
 
 /// Maximum pushes per `WINDOW` for a node to count as an agent, which merges its feeds into one or two pushes. More
 /// pushes indicate a client that pushes in a loop.
@@ -84,7 +83,7 @@ impl Linger {
     }
 
     fn time(&self) -> Duration {
-        LINGER_PER_AGENT.mul_f64(self.agents as f64).clamp(LINGER_MIN, LINGER_MAX)
+        LINGER_PER_AGENT.mul_f64(self.agents as f64).min(LINGER_MAX)
     }
 
     fn is_cautious(&self, at: Instant) -> bool {
@@ -154,7 +153,7 @@ mod tests {
 
     #[test]
     fn busier_fleet_needs_fewer_entries() {
-        for (per_second, entries_per_second) in [(150, 30), (400, 16), (1_200, 8)] {
+        for (per_second, entries_per_second) in [(30, 15), (70, 8), (400, 8), (1_200, 8)] {
             for has_deltas in [true, false] {
                 let arrivals = (0..25 * per_second).map(|push: u32| WINDOW * push / per_second);
                 assert_eq!(simulate(arrivals, has_deltas, None).len() / 20, entries_per_second, "{per_second}/s");
