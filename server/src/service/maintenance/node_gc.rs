@@ -65,18 +65,24 @@ pub(crate) async fn run_for_ephemeral(group: Group) {
         if !group.leads_with_majority() {
             continue;
         }
-        let (state, now_us) = (group.state_reader().newest(), clock::now_us());
-        for (key, node) in state.nodes.iter() {
-            if is_abandoned(node, now_us) {
-                remove(&group, key, "an ephemeral node that stopped pushing").await;
+        let abandoned: Vec<NodeKey> = {
+            let state = group.state_reader().newest();
+            state.nodes.iter().filter(|(_, node)| is_abandoned(node)).map(|(key, _)| key.clone()).collect()
+        };
+        for key in abandoned {
+            // The node may have pushed while those before it were removed.
+            if group.state_reader().newest().nodes.get(&key).is_some_and(|node| is_abandoned(node)) {
+                remove(&group, &key, "an ephemeral node that stopped pushing").await;
             }
         }
     }
 }
 
-fn is_abandoned(node: &Node, now_us: i64) -> bool {
+fn is_abandoned(node: &Node) -> bool {
     let is_silent = match node.status {
-        NodeStatus::Stale => now_us.saturating_sub(node.status_since_us) >= 1000 * i64::from(node.description.ttl_ms),
+        NodeStatus::Stale => {
+            clock::now_us().saturating_sub(node.status_since_us) >= 1000 * i64::from(node.description.ttl_ms)
+        }
         NodeStatus::Down => true,
         NodeStatus::Up | NodeStatus::Removed => false,
     };
