@@ -190,7 +190,7 @@ async fn evaluate(group: &Group, queries: &QueryService, rules: Vec<(&str, &Rule
             }
         }
         if batch.results.is_empty() {
-            return;
+            continue;
         }
         let step = match round.unsampled_at_us {
             Some(at_us) => Step::UnsampledResults(UnsampledResults {
