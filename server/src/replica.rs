@@ -229,7 +229,7 @@ impl Replica {
         tasks.spawn("unfinished", upload_gc::run(group.clone()));
         tasks.spawn("reaper", node_gc::run(group.clone(), options.tunables.reap_after.clone()));
         tasks.spawn("replica reaper", node_gc::run_for_replicas(group.clone()));
-        tasks.spawn("ephemeral reaper", node_gc::run_for_ephemeral(group.clone()));
+        tasks.spawn("ephemeral reaper", node_gc::run_for_ephemeral(group.clone(), disk.clone()));
         tasks.spawn("sweep", table_gc::run(group.clone(), disk.clone(), options.tunables.unused_kept.clone()));
         tasks.spawn("narrowing", narrowing::run(group.clone(), disk.clone()));
         history.start(&tasks);

@@ -444,3 +444,23 @@ async fn silent_ephemeral_node_is_removed_and_causes_no_warning() -> anyhow::Res
     assert!(warnings.contains("test/lasting") && !warnings.contains("test/pod"), "{warnings}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow tier"]
+async fn outage_of_the_cluster_does_not_count_against_an_ephemeral_node() -> anyhow::Result<()> {
+    const TTL_MS: u32 = 5_000;
+    let mut cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let mut node = NodeDescription::new(NodeKey::parse("test", "pod")?);
+    node.ttl_ms = TTL_MS;
+    node.labels.insert("unum.ephemeral".to_owned(), "true".to_owned());
+    client.publisher(node).push(counter(1)).await?;
+    until("stale", async || status(&client, "pod").await.filter(|status| status == "stale")).await?;
+
+    assert_eq!(cluster.stop(1)?, Some(0));
+    let restarted = std::time::Instant::now();
+    cluster.spawn(1)?;
+    until("removed", async || status(&client, "pod").await.filter(|status| status == "removed")).await?;
+    assert!(restarted.elapsed().as_millis() >= u128::from(2 * TTL_MS));
+    Ok(())
+}

@@ -2,10 +2,11 @@
 //!
 //! The catalog checks the downtime when it applies the command, so a node that pushes in the meantime is kept.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use unum_catalog::rbac::ActiveRoles;
 use unum_catalog::{Node, NodeStatus, Proposal, State};
+use unum_common::disk::DiskSpace;
 use unum_common::tunable::Tunable;
 use unum_common::{clock, ticker};
 use unum_proto::model::{NodeKey, NodeName, Principal};
@@ -59,12 +60,15 @@ pub async fn run_for_replicas(group: Group) {
 }
 
 /// While this replica leads, removes ephemeral nodes after two TTLs without a push, before `node_down` reports them.
-pub(crate) async fn run_for_ephemeral(group: Group) {
+pub(crate) async fn run_for_ephemeral(group: Group, disk: DiskSpace) {
+    let mut accepts_pushes_since = Instant::now();
     loop {
         ticker::next(EPHEMERAL_POLL_INTERVAL).await;
-        if !group.leads_with_majority() {
+        if !group.leads_with_majority() || disk.exhausted().is_some() {
+            accepts_pushes_since = Instant::now();
             continue;
         }
+        let is_abandoned = |node: &Node| is_abandoned(node, accepts_pushes_since.elapsed());
         let abandoned: Vec<NodeKey> = {
             let state = group.state_reader().newest();
             state.nodes.iter().filter(|(_, node)| is_abandoned(node)).map(|(key, _)| key.clone()).collect()
@@ -78,7 +82,8 @@ pub(crate) async fn run_for_ephemeral(group: Group) {
     }
 }
 
-fn is_abandoned(node: &Node) -> bool {
+/// `could_push_for` is the time since the cluster's last outage, which is no sign that a node has ended.
+fn is_abandoned(node: &Node, could_push_for: Duration) -> bool {
     let is_silent = match node.status {
         NodeStatus::Stale => {
             clock::now_us().saturating_sub(node.status_since_us) >= 1000 * i64::from(node.description.ttl_ms)
@@ -86,7 +91,9 @@ fn is_abandoned(node: &Node) -> bool {
         NodeStatus::Down => true,
         NodeStatus::Up | NodeStatus::Removed => false,
     };
-    is_silent && node.description.labels.get(EPHEMERAL_LABEL).is_some_and(|value| value == "true")
+    is_silent
+        && could_push_for >= 2 * Duration::from_millis(node.description.ttl_ms.into())
+        && node.description.labels.get(EPHEMERAL_LABEL).is_some_and(|value| value == "true")
 }
 
 /// A failure is only logged, because the caller's next round tries again.
