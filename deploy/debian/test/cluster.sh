@@ -67,3 +67,15 @@ follow 1 docs/UPGRADES.md "Rolling upgrade" 3
 step "reboot"
 reboot_hosts 1 2 3
 expect_cluster
+
+step "replace a replica with an encrypted one"
+create 4
+boot 4
+follow 4 docs/INSTALL.md "Build packages" 2 's/apt install/& --yes/' >/dev/null
+follow 4 docs/SECURITY.md "Encryption at rest" 1
+follow 1 docs/CLUSTERING.md "Replace a failed replica" 1
+cp -a "$WORK/1/root/home/dba/certs-4" "$WORK/4/root/home/dba/"
+follow 4 docs/CLUSTERING.md "Replace a failed replica" 2 '/^id = /a key_file = "/etc/unum/disk.key"'
+follow 1 docs/CLUSTERING.md "Replace a failed replica" 3
+expect '1 2 4' 'SELECT id FROM replicas ORDER BY id'
+expect_cluster

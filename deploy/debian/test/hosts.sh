@@ -91,9 +91,9 @@ reboot_hosts() {
 # block PAGE HEADING NUMBER: prints that `sh` block of the manual's section.
 block() {
     awk -v heading="$2" -v wanted="$3" '
-        /^ *```/ { is_code = !is_code; is_wanted = is_code && is_section && /```sh$/ && ++count == wanted; next }
+        /^ *```/ { is_code = !is_code; is_wanted = is_code && is_section && /```sh$/ && ++count == wanted; margin = index($0, "`"); next }
         !is_code && sub(/^#+ /, "") { is_section = $0 == heading }
-        is_wanted { print; found = 1 }
+        is_wanted { print substr($0, margin); found = 1 }
         END { exit !found }' "$REPOSITORY/$1" || fail "$1 has no block $3 under \"$2\""
 }
 

@@ -38,6 +38,9 @@ follow 1 README.md "Monitor a database" 1
 did_not_print warning
 restarts=$(grep -o 'sudo systemctl restart .*' "$WORK/output")
 [ "$(cut -d' ' -f4 <<<"$restarts" | xargs)" = "postgresql@15-main.service mariadb.service" ] || fail "restarts: $restarts"
+# Until its restart, PostgreSQL has the extension but not its library, and would log every query of it.
+for _ in 1 2; do expect 1 "SELECT COUNT(*) FROM cluster_sources WHERE kind = 'postgres' AND collected_at > FROM_UNIXTIME($EPOCHSECONDS + 1)"; done
+attempt 1 1 'sudo grep ERROR /var/log/postgresql/postgresql-15-main.log'
 on 1 "$restarts"
 follow 1 README.md "Monitor a database" 1
 did_not_print 'warning|Created|Changed|restart'
