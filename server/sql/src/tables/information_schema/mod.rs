@@ -54,7 +54,7 @@ pub const TABLES: &[&SystemTable] = &entry::tables::<{ ENTRIES.len() }>(&[ENTRIE
 /// The registry entries of this module's tables.
 pub(super) const ENTRIES: &[Entry] = &[
     Entry::small(&tables::TABLE),
-    Entry::streamed(&columns::TABLE, columns::rows),
+    Entry::stateful(&columns::TABLE, |view, equalities, _| Ok(columns::rows(view, equalities))),
     Entry::small(&schemata::TABLE),
     Entry::streamed(&create_statements::TABLE, create_statements::rows),
     Entry::small(&session_variables::TABLE),
