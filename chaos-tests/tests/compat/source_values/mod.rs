@@ -33,7 +33,7 @@ const POLL_PAUSE_MIN: Duration = Duration::from_millis(300);
 /// Selects the rows `s` of `session_samples` whose time fits one session. A slow poll delays the sampler, and a late
 /// sample stands for up to 5 s, so the time can exceed the number of samples.
 const OF_ONE_SESSION: &str =
-    "s.samples > 2 AND s.db_time_s BETWEEN s.samples - 2 AND TIMESTAMPDIFF(SECOND, s.first_seen, NOW()) + 7";
+    "s.samples > 2 AND s.db_time_s + 2 BETWEEN s.samples AND TIMESTAMPDIFF(SECOND, s.first_seen, NOW()) + 9";
 
 /// A cluster and an agent. Failed expectations are collected, because each server takes long to start.
 struct Monitor {
