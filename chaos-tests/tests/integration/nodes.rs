@@ -460,7 +460,8 @@ async fn outage_of_the_cluster_does_not_count_against_an_ephemeral_node() -> any
     assert_eq!(cluster.stop(1)?, Some(0));
     let restarted = std::time::Instant::now();
     cluster.spawn(1)?;
-    until("removed", async || status(&client, "pod").await.filter(|status| status == "removed")).await?;
+    let next = until("a change", async || status(&client, "pod").await.filter(|status| status != "stale")).await?;
+    assert_eq!(next, "removed");
     assert!(restarted.elapsed().as_millis() >= u128::from(2 * TTL_MS));
     Ok(())
 }
