@@ -106,6 +106,14 @@ impl ClientBuilder {
         Self { user: user.into(), ..self }
     }
 
+    /// Makes errors name the options of `unum agent`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_agent(mut self) -> Self {
+        self.dialer.option_names = OptionNames::OF_AGENT;
+        self
+    }
+
     /// Makes errors name the API of `unum-node` instead of the flags of the `unum` command.
     #[doc(hidden)]
     #[must_use]

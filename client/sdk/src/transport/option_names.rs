@@ -18,6 +18,13 @@ impl OptionNames {
         or_raise_timeout: ", or raise --timeout",
     };
 
+    /// Agents ignore profiles.
+    pub(crate) const OF_AGENT: &'static Self = &Self {
+        endpoint_sources: "--endpoints or the agent's configuration file",
+        certs: "--certs or the agent's configuration file",
+        ..*Self::OF_COMMAND
+    };
+
     pub(crate) const OF_NODE: &'static Self = &Self {
         endpoints: "`Node::builder`",
         endpoint_sources: "`Node::builder`",

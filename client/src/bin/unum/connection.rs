@@ -205,11 +205,15 @@ impl Connection {
 
     /// Creates a long-lived client, which reloads its certificates and follows membership changes.
     pub(crate) fn long_lived(&self) -> Result<Client, Error> {
+        self.long_lived_with(std::convert::identity)
+    }
+
+    pub(crate) fn long_lived_with(&self, adjust: fn(ClientBuilder) -> ClientBuilder) -> Result<Client, Error> {
         let certificates = self.certificates()?;
         if let Some(certificates) = certificates.clone() {
             tokio::spawn(unum_sdk::keep_up(certificates));
         }
-        let client = self.builder_with(certificates)?.build()?;
+        let client = adjust(self.builder_with(certificates)?).build()?;
         tokio::spawn(follow_members(client.clone()));
         Ok(client)
     }
