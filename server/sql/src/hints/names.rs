@@ -105,7 +105,9 @@ fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String>
         let documented = schemas::current::ALL.iter().map(|table| table.name);
         candidates.extend(documented.map(|name| (name.to_owned(), format!("{CLUSTER_PREFIX}{name}"))));
         candidates.extend(signatures::usages().map(|(name, usage)| (name.to_owned(), usage.to_owned())));
-        candidates.extend(other.iter().map(|table| (bare(&table.name), qualified(table.schema, &table.name, schema))));
+        // A user who typed the prefix means a table of all nodes.
+        let other = other.iter().filter(|table| cluster_table(name).is_none() || cluster_table(&table.name).is_some());
+        candidates.extend(other.map(|table| (bare(&table.name), qualified(table.schema, &table.name, schema))));
     }
     // Keep only likely misspellings. With so many candidates, the name of an application's table would often resemble
     // one by chance.
