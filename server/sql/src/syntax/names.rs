@@ -50,6 +50,11 @@ pub fn schema_of(name: &ObjectName, session: &SqlSession) -> String {
     }
 }
 
+/// The name under which a table of the default schema is listed.
+pub(crate) fn listed_name(name: &str) -> &str {
+    if name == NODE_INFO { NODE_INFOS } else { name }
+}
+
 /// Maps `cluster_t` to the pushed table name `t`. Returns `None` for names without the prefix.
 pub fn cluster_table(name: &str) -> Option<&str> {
     let name = if name == NODE_INFOS { NODE_INFO } else { name };

@@ -22,7 +22,7 @@ use crate::mysql::{expr, rewrite};
 use crate::syntax::cursor::Cursor;
 use crate::syntax::dialect::UnumDialect;
 use crate::syntax::names::{
-    DEFAULT_SCHEMA, NODE_INFO, NODE_INFOS, current_schema, known_schema, last_part, listed_schema, schema_of,
+    DEFAULT_SCHEMA, current_schema, known_schema, last_part, listed_name, listed_schema, schema_of,
 };
 use crate::syntax::visit::visit_relations_mut;
 use crate::variables::Context;
@@ -167,8 +167,7 @@ fn select(show: &Show, choice: Choice, context: &Context<'_>) -> Result<Select, 
 fn about(table: &ObjectName, context: &Context<'_>) -> Result<Expr, Error> {
     let name = last_part(table)?;
     let schema = schema_of(table, context.session());
-    // `cluster_node_info` is listed only under its alias `cluster_node_infos`.
-    let name = if schema == DEFAULT_SCHEMA && name == NODE_INFO { NODE_INFOS } else { &name };
+    let name = if schema == DEFAULT_SCHEMA { listed_name(&name) } else { &name };
     let mut nothing = parse_text("SELECT 1 FROM shown WHERE false")?;
     put_table(&mut nothing, "shown", table);
     let Ast::Query(subquery) = nothing else {

@@ -6,7 +6,7 @@ use datafusion::arrow::datatypes::{DataType as ArrowType, Field};
 use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA, NODE_INFO, NODE_INFOS};
+use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
 use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown, type_name};
 
 /// The maximum length that MySQL reports for TEXT and BLOB.
@@ -67,13 +67,8 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view, &[]).collect(),
 };
 
-/// `cluster_node_infos` is listed once, but a tool that looks up a table by name also finds it as `cluster_node_info`.
 pub(crate) fn rows<'a>(view: &'a ReadContext, equalities: &[(usize, String)]) -> RowIter<'a> {
-    let uses_alias = equalities.iter().any(|(at, value)| COLUMNS[*at].0 == "TABLE_NAME" && value == NODE_INFO);
-    let columns = view.list().into_iter().flat_map(move |mut table| {
-        if uses_alias && table.name == NODE_INFOS {
-            table.name = NODE_INFO.to_owned();
-        }
+    let columns = super::tables::listed(view, &TABLE, equalities).into_iter().flat_map(move |table| {
         let fields = table.arrow_schema();
         let row = |(position, field): (usize, &Arc<Field>)| row(view, &table, position, field);
         fields.fields().iter().enumerate().map(row).collect::<Vec<_>>()

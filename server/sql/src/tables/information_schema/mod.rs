@@ -53,7 +53,7 @@ pub const TABLES: &[&SystemTable] = &entry::tables::<{ ENTRIES.len() }>(&[ENTRIE
 
 /// The registry entries of this module's tables.
 pub(super) const ENTRIES: &[Entry] = &[
-    Entry::small(&tables::TABLE),
+    Entry::stateful(&tables::TABLE, |view, equalities, _| Ok(tables::rows(view, equalities))),
     Entry::stateful(&columns::TABLE, |view, equalities, _| Ok(columns::rows(view, equalities))),
     Entry::small(&schemata::TABLE),
     Entry::streamed(&create_statements::TABLE, create_statements::rows),

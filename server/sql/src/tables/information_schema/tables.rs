@@ -1,11 +1,11 @@
 //! `information_schema.tables`: all tables (MySQL-compatible).
 
+use unum_proto::model::NodeKey;
 use unum_proto::model::typed::Null;
-use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
-use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
-use crate::tables::read_context::{Listed, ReadContext, Reads, SystemTable};
+use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, listed_name};
+use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -45,13 +45,29 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "Tables in all schemas",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows,
+    rows: |view| rows(view, &[]).collect(),
 };
 
 fn average(bytes: Option<u64>, rows: Option<u64>) -> Option<u64> {
     bytes?.checked_div(rows?)
 }
 
-fn rows(view: &ReadContext) -> Vec<Row> {
-    view.list().iter().map(|table| row(&view.own, table)).collect()
+pub(super) fn rows<'a>(view: &'a ReadContext, equalities: &[(usize, String)]) -> RowIter<'a> {
+    Box::new(listed(view, &TABLE, equalities).into_iter().map(|table| row(&view.own, &table)))
+}
+
+/// The tables that `scanned` describes. A table with two names has the one that the query looks up.
+pub(super) fn listed<'a>(
+    view: &'a ReadContext,
+    scanned: &SystemTable,
+    equalities: &[(usize, String)],
+) -> Vec<Listed<'a>> {
+    let mut tables = view.list();
+    if let Some((_, name)) = equalities.iter().find(|(at, _)| scanned.columns[*at].0 == "TABLE_NAME")
+        && let Some(table) =
+            tables.iter_mut().find(|table| table.schema == DEFAULT_SCHEMA && table.name == listed_name(name))
+    {
+        table.name.clone_from(name);
+    }
+    tables
 }

@@ -28,7 +28,7 @@ use super::reader::Reader;
 use crate::Limits;
 use crate::history::HistoryTable;
 use crate::mysql::warnings::coded;
-use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, NODE_INFO, NODE_INFOS, cluster_table};
+use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, listed_name};
 use crate::variables::Context;
 
 /// The data that a statement reads: one catalog revision, plus the serving replica's local state.
@@ -195,10 +195,7 @@ impl ReadContext {
         });
         let pushed = self.state.tables.keys().filter_map(|name| Some((name, self.table_or_columns(name)?)));
         let pushed = pushed.flat_map(|(name, table)| {
-            let cluster = match format!("{CLUSTER_PREFIX}{name}") {
-                name if name == NODE_INFO => NODE_INFOS.to_owned(),
-                name => name,
-            };
+            let cluster = listed_name(&format!("{CLUSTER_PREFIX}{name}")).to_owned();
             [
                 self.listed(name.to_string(), "Rows pushed by the serving replica", Source::Local(table)),
                 self.listed(cluster, "Rows from all nodes", Source::Cluster(table)),
