@@ -2,8 +2,12 @@
 verify:
     bash .ci/run
 
-# Run the CI checks and every trial case, including planted bugs.
-verify-all: verify
+# Run the tests that take too long for CI. They need what `verify` installs.
+long:
+    cargo nextest run --workspace --tests --test compat --run-ignored all --ignore-default-filter -E 'not default()'
+
+# Run the CI checks, the long tests and every trial case, including planted bugs.
+verify-all: verify long
     cargo build --workspace --exclude unum-fuzz --bins
     trial="${CARGO_TARGET_DIR:-target}/debug/unum-trial"; \
         for name in $($trial list | grep -oE '^\S+'); do $trial run "$name" || exit 1; done
