@@ -4,7 +4,7 @@ verify:
 
 # Run the tests that take too long for CI. They need what `verify` installs.
 long:
-    cargo nextest run --workspace --tests --test compat --run-ignored all --ignore-default-filter -E 'not default()'
+    cargo nextest run --workspace --lib --test '*' --run-ignored all --ignore-default-filter -E 'not default()'
 
 # Run the CI checks, the long tests and every trial case, including planted bugs.
 verify-all: verify long
