@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::config::IN_MEMORY_LABEL;
 use unum_proto::model::{ALL_TABLES_LABEL, Push};
-use unum_sdk::{Certificates, Client, Error, Invalid, NodeDescription, NodeKey};
+use unum_sdk::{Certificates, Client, Error, Invalid, NodeDescription, NodeKey, OptionNames};
 
 use crate::runner::{self, Options};
 use crate::settings::Settings;
@@ -196,8 +196,10 @@ impl NodeBuilder {
                 return Err(Invalid::new("password authentication requires TLS", remedy).into());
             }
         };
-        let mut client =
-            Client::builder(self.endpoints).for_node().timeout(REQUEST_TIMEOUT).certificates(certificates.clone());
+        let mut client = Client::builder(self.endpoints)
+            .option_names(OptionNames::OF_NODE)
+            .timeout(REQUEST_TIMEOUT)
+            .certificates(certificates.clone());
         if let Some((user, password)) = self.login {
             client = client.password(user, password);
         }

@@ -106,19 +106,11 @@ impl ClientBuilder {
         Self { user: user.into(), ..self }
     }
 
-    /// Makes errors name the options of `unum agent`.
+    /// Makes errors name the caller's options instead of the flags of the `unum` command.
     #[doc(hidden)]
     #[must_use]
-    pub fn for_agent(mut self) -> Self {
-        self.dialer.option_names = OptionNames::OF_AGENT;
-        self
-    }
-
-    /// Makes errors name the API of `unum-node` instead of the flags of the `unum` command.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn for_node(mut self) -> Self {
-        self.dialer.option_names = OptionNames::OF_NODE;
+    pub fn option_names(mut self, names: &'static OptionNames) -> Self {
+        self.dialer.option_names = names;
         self
     }
 

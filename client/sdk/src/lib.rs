@@ -64,6 +64,8 @@ pub use publisher::{split_rows, split_table};
 #[cfg(feature = "full")]
 pub use result::{Found, FromValue, QueryResult, Row};
 pub use table::Table;
+#[doc(hidden)]
+pub use transport::OptionNames;
 pub use unum_proto::model::{
     Address, Build, Change, ChangeId, ClusterId, Column, ColumnName, Consistency, DataType, Diagnostic, DiagnosticCode,
     DiagnosticLevel, FeatureLevel, Invalid, Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName,

@@ -52,7 +52,7 @@ pub(crate) use kill::{KillWatch, report_kill};
 pub(crate) use login::LogIn;
 #[cfg(feature = "full")]
 pub(crate) use maintenance::{backup, finalize_upgrade, init, upgrade_status};
-pub(crate) use option_names::OptionNames;
+pub use option_names::OptionNames;
 pub(crate) use publish::{PublishStream, register, release};
 #[cfg(feature = "full")]
 pub(crate) use query::execute;

@@ -1,7 +1,8 @@
 //! The names by which remedies refer to a client's options.
 
+#[doc(hidden)]
 #[derive(Debug)]
-pub(crate) struct OptionNames {
+pub struct OptionNames {
     pub(super) endpoints: &'static str,
     /// Every place that the endpoints can come from.
     pub(super) endpoint_sources: &'static str,
@@ -11,7 +12,8 @@ pub(crate) struct OptionNames {
 }
 
 impl OptionNames {
-    pub(crate) const OF_COMMAND: &'static Self = &Self {
+    /// The default.
+    pub const OF_COMMAND: &'static Self = &Self {
         endpoints: "--endpoints",
         endpoint_sources: "--endpoints or --profile",
         certs: "--certs or --profile",
@@ -19,13 +21,14 @@ impl OptionNames {
     };
 
     /// Agents ignore profiles.
-    pub(crate) const OF_AGENT: &'static Self = &Self {
+    pub const OF_AGENT: &'static Self = &Self {
         endpoint_sources: "--endpoints or the agent's configuration file",
         certs: "--certs or the agent's configuration file",
         ..*Self::OF_COMMAND
     };
 
-    pub(crate) const OF_NODE: &'static Self = &Self {
+    /// The API of `unum-node`.
+    pub const OF_NODE: &'static Self = &Self {
         endpoints: "`Node::builder`",
         endpoint_sources: "`Node::builder`",
         certs: "`NodeBuilder::certs`",

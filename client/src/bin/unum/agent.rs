@@ -166,7 +166,7 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
             _ = end.clone() => return Ok(()),
         }
     }
-    let client = connection.long_lived_with(unum_sdk::ClientBuilder::for_agent)?;
+    let client = connection.long_lived()?;
     if let Some(dir) = connection.certs.clone().filter(|_| connection.user.is_none()) {
         let client = client.clone();
         tokio::spawn(async move { keep_renewed(&dir, &client).await });

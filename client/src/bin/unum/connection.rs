@@ -12,12 +12,12 @@ use unum_host::user_path;
 use unum_proto::io_error::explain_at;
 use unum_proto::pki::tls::{CERTIFICATE_FILE, REPLICAS_AUTHORITY_FILE};
 use unum_sdk::certs::authority::has_signing_key;
-use unum_sdk::{Certificates, Client, ClientBuilder, ClusterId, Error};
+use unum_sdk::{Certificates, Client, ClientBuilder, ClusterId, Error, OptionNames};
 
 use crate::output::warn;
 
-const INSTEAD_OF_CA: &str = "use --profile, a directory from `unum cert issue --out DIR`, or --user with a new directory \
-                             that has only a copy of replicas-authority.pem";
+const INSTEAD_OF_CA: &str = "a directory from `unum cert issue --out DIR`, or --user with a new directory that has only \
+                             a copy of replicas-authority.pem";
 
 /// The default endpoint.
 const ENDPOINT: &str = "127.0.0.1:7400";
@@ -39,6 +39,8 @@ pub(crate) struct Connection {
     pub user: Option<String>,
     /// The only cluster to use.
     pub cluster_id: Option<ClusterId>,
+    /// Whether the command has `--profile`, so that errors may suggest it.
+    has_profiles: bool,
 }
 
 /// Connection flags. Agents use only these and ignore the profiles of the user who starts them.
@@ -160,7 +162,7 @@ impl From<Named> for Connection {
         if endpoints.is_empty() {
             endpoints.push(ENDPOINT.to_owned());
         }
-        Self { endpoints, timeout, certs, user, cluster_id }
+        Self { endpoints, timeout, certs, user, cluster_id, has_profiles: false }
     }
 }
 
@@ -175,7 +177,8 @@ impl FromArgMatches for Connection {
             *certs = certs.take().filter(|_| is_typed("certs"));
             *user = user.take().filter(|_| is_typed("user"));
         }
-        named.read().map_err(|why| clap::Error::raw(ErrorKind::ValueValidation, format!("{why}\n")))
+        let read = named.read().map_err(|why| clap::Error::raw(ErrorKind::ValueValidation, format!("{why}\n")))?;
+        Ok(Self { has_profiles: true, ..read })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -205,15 +208,11 @@ impl Connection {
 
     /// Creates a long-lived client, which reloads its certificates and follows membership changes.
     pub(crate) fn long_lived(&self) -> Result<Client, Error> {
-        self.long_lived_with(std::convert::identity)
-    }
-
-    pub(crate) fn long_lived_with(&self, adjust: fn(ClientBuilder) -> ClientBuilder) -> Result<Client, Error> {
         let certificates = self.certificates()?;
         if let Some(certificates) = certificates.clone() {
             tokio::spawn(unum_sdk::keep_up(certificates));
         }
-        let client = adjust(self.builder_with(certificates)?).build()?;
+        let client = self.builder_with(certificates)?.build()?;
         tokio::spawn(follow_members(client.clone()));
         Ok(client)
     }
@@ -241,9 +240,13 @@ impl Connection {
             None => None,
         };
         let (timeout, cluster_id) = (self.timeout, self.cluster_id);
+        let names = if self.has_profiles { OptionNames::OF_COMMAND } else { OptionNames::OF_AGENT };
         Ok(move |endpoints: Vec<String>| {
-            let client =
-                Client::builder(endpoints).timeout(timeout).cluster_id(cluster_id).certificates(certificates.clone());
+            let client = Client::builder(endpoints)
+                .option_names(names)
+                .timeout(timeout)
+                .cluster_id(cluster_id)
+                .certificates(certificates.clone());
             match &login {
                 Some((user, password)) => client.password(user, password),
                 None => client,
@@ -253,8 +256,12 @@ impl Connection {
 
     /// Loads the TLS files. With password authentication, loads only the trusted CA.
     pub(crate) fn certificates(&self) -> Result<Option<Certificates>, Error> {
+        let (or_profile, after_setup) = match self.has_profiles {
+            true => ("--profile, ", ". After `unum setup`, administrators use its --profile (named default) instead"),
+            false => ("", ""),
+        };
         if let Some(file) = self.certs.as_ref().filter(|certs| certs.is_file()) {
-            let why = format!("--certs {} is a file, not a directory; {INSTEAD_OF_CA}", file.display());
+            let why = format!("--certs {} is a file, not a directory; use {or_profile}{INSTEAD_OF_CA}", file.display());
             return Err(Error::Refused(why));
         }
         let lacks_ca = |dir: &&Path| matches!(dir.join(REPLICAS_AUTHORITY_FILE).try_exists(), Ok(false));
@@ -262,13 +269,15 @@ impl Connection {
             // The absolute path shows an unexpected working directory, and a ~ or variable that was not expanded.
             let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
             return Err(Error::Refused(format!(
-                "{} does not exist; --certs takes the directory of one identity, from `unum cert issue --out DIR`. \
-                 After `unum setup`, administrators use its --profile (named default) instead",
+                "{} does not exist; --certs takes the directory of one identity, from `unum cert issue --out DIR`\
+                 {after_setup}",
                 dir.join(REPLICAS_AUTHORITY_FILE).display()
             )));
         }
         if self.certs.as_deref().is_some_and(has_signing_key) {
-            warn(&format!("--certs is the CA's directory, whose keys must stay private; {INSTEAD_OF_CA}"));
+            warn(&format!(
+                "--certs is the CA's directory, whose keys must stay private; use {or_profile}{INSTEAD_OF_CA}"
+            ));
         }
         let read = if self.user.is_some() { Certificates::believed } else { Certificates::read };
         Ok(self.certs.as_deref().map(read).transpose()?)
