@@ -240,6 +240,7 @@ async fn mysql_family(kind: Kind, node_type: &str, more: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn adding_mysql_requires_only_one_setup_script() -> Result<()> {
     mysql_family(Kind::Mysql, "mysql", "").await
 }

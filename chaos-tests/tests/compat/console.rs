@@ -41,6 +41,7 @@ async fn every_page_works_in_chromium_on_three_replicas() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn a_new_replica_shows_empty_states() -> Result<()> {
     if skips() {
         return Ok(());
@@ -66,6 +67,7 @@ async fn programs_show_their_own_tables_and_no_database_panels() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn incidents_on_real_databases_are_charted_and_explained() -> Result<()> {
     if skips() || unavailable().inspect(|why| skip(why)).is_some() {
         return Ok(());

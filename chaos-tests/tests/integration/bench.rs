@@ -13,7 +13,7 @@ fn bench(work: &str, args: &[&str]) -> anyhow::Result<Vec<serde_json::Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "by command: too long for CI"]
 async fn every_workload_runs_and_reports_results() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let endpoints: Vec<String> = (1..=3).map(|id| cluster.member(id).addr.clone()).collect();

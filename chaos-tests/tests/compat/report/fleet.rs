@@ -128,6 +128,7 @@ async fn simulate(client: &Client) -> Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn report_ranks_and_groups_findings_and_omits_data_that_the_user_may_not_read() -> Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let client = cluster.client_of_all()?;

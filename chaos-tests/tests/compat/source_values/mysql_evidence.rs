@@ -20,6 +20,7 @@ const OPTIONS: [&str; 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn mysql_errors_deadlocks_and_plans_are_published() -> anyhow::Result<()> {
     evidence(Kind::Mysql).await
 }

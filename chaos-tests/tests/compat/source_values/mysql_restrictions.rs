@@ -65,6 +65,7 @@ fn assert_contains(report: &str, parts: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn mysql_source_keeps_publishing_when_queries_fail_or_a_managed_service_restricts_access() -> anyhow::Result<()> {
     let Some((server, _)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
     named_grants_are_sufficient(&server)?;

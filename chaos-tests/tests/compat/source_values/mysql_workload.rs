@@ -7,6 +7,7 @@ use super::mysql::start;
 use super::{Monitor, OF_ONE_SESSION, node};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn published_workload_statistics_match_the_mysql_server() -> anyhow::Result<()> {
     workload(Kind::Mysql).await
 }

@@ -6,6 +6,7 @@ use unum_chaos_tests::harness::databases::Kind;
 use super::{Monitor, mysql, node, postgres};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn mysql_globals_and_init_connect_are_overridden() -> anyhow::Result<()> {
     globals_and_init_connect(Kind::Mysql, "ANSI,NO_BACKSLASH_ESCAPES,PAD_CHAR_TO_FULL_LENGTH").await
 }

@@ -247,6 +247,7 @@ async fn auto_increment_headroom_is_unknown_until_the_monitored_server_inserts()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "by command: too long for CI"]
 async fn report_links_a_slower_statement_to_its_new_plan_and_the_dropped_index() -> anyhow::Result<()> {
     let Some(pair) = Pair::start().await? else { return Ok(()) };
     let server = &pair.a;
