@@ -240,6 +240,10 @@ async fn an_incident_alerts_once_with_its_cause_and_resolves_only_when_it_ends()
     assert!(receiver.alerts("json", "incident").iter().all(|other| other["id"] == alert["id"]));
 
     assert_eq!(database.run(3, WAITERS).await?, ["resolved", "firing"]);
+    // The default reference of this period contains the first incident.
+    let last: u64 = rows(&client, "SELECT MAX(sample_id) FROM information_schema.history_samples").await?[0].parse()?;
+    let recurrence = format!("SELECT DISTINCT node_id FROM diagnose({}, {last}) WHERE status = 'incident'", last - 2);
+    assert_eq!(rows(&client, &recurrence).await?, ["a"]);
     Ok(())
 }
 

@@ -3,11 +3,13 @@
 //! - `queries`: runs the analysis with the caller's state and privileges.
 //! - `periods`: chooses the samples to analyze, and those to compare with.
 //! - `current`: follows incidents from one sample to the next, for the rule `incident`.
+//! - `recurrences`: adds the rule's incidents that the default reference of a period hides.
 //! - `rows`: the result.
 
 mod current;
 mod periods;
 mod queries;
+mod recurrences;
 mod rows;
 
 use std::sync::Arc;
@@ -69,6 +71,9 @@ impl Analyzer for ReportAnalyzer {
             let delay = caller.readable_until().filter(|(at_us, _)| request.from.0 < *at_us && *at_us < request.to.0);
             request.to = delay.as_ref().map_or(request.to, |(at_us, _)| Timestamp(*at_us));
             let mut diagnosis = queries.diagnose(&request, request.from, &|_: &str| true).await?;
+            if let Subject::Period { nodes, reference_us: None, .. } = subject {
+                recurrences::add(&queries, nodes, &mut diagnosis).await?;
+            }
             diagnosis.caveats.extend(delay.map(|(_, why)| Caveat::no_data("Range", why)));
             let outcome = Outcome {
                 incidents: diagnosis.findings.into_iter().map(Incident::new).collect(),
