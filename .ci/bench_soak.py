@@ -1,6 +1,7 @@
 """What `.ci/bench soak` adds to a replayed fleet: a real server with incidents, the alerts about it, and an operator's queries."""
 
 import json
+import signal
 import subprocess
 import threading
 import time
@@ -36,6 +37,8 @@ class Application(Postgres):
     """A small server under pgbench. Every transaction updates the only row of `pgbench_branches`."""
 
     settings = ("--fsync=off", "--shared_preload_libraries=pg_stat_statements")
+    # In a shell's background job, the agent would ignore SIGQUIT.
+    final_signal = signal.SIGTERM
 
     def create(self) -> None:
         super().create()
