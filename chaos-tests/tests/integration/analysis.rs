@@ -243,7 +243,8 @@ async fn an_incident_alerts_once_with_its_cause_and_resolves_only_when_it_ends()
     // The default reference of this period contains the first incident.
     let last: u64 = rows(&client, "SELECT MAX(sample_id) FROM information_schema.history_samples").await?[0].parse()?;
     let recurrence = format!("SELECT DISTINCT node_id FROM diagnose({}, {last}) WHERE status = 'incident'", last - 2);
-    assert_eq!(rows(&client, &recurrence).await?, ["a"]);
+    // The killed replica has an incident too.
+    assert_eq!(rows(&client, &format!("{recurrence} AND node_id <> 'unum_{leader}'")).await?, ["a"]);
     Ok(())
 }
 
