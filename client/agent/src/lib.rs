@@ -20,3 +20,4 @@ pub use unum_parsers as parsers;
 
 pub use self::sources::logs::check::{check_logs, log_examples};
 pub use self::sources::postgres::login::password_file::{check_password_file, password_file_examples};
+pub use self::sources::pprof::check::{check_heap_profile, heap_profile_examples};

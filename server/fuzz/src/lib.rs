@@ -37,7 +37,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 21] = [
     Target { name: "log_entry", run: log_entry::run, seeds: log_entry::seeds },
     Target { name: "raft_message", run: raft_message::run, seeds: raft_message::seeds },
     Target { name: "raft_snapshot", run: raft_snapshot::run, seeds: raft_snapshot::seeds },
@@ -54,6 +54,7 @@ pub const TARGETS: [Target; 20] = [
     Target { name: "database_log", run: unum_agent::check_logs, seeds: unum_agent::log_examples },
     Target { name: "database_url", run: unum_agent::setup::check_url, seeds: unum_agent::setup::url_examples },
     Target { name: "password_file", run: unum_agent::check_password_file, seeds: unum_agent::password_file_examples },
+    Target { name: "heap_profile", run: unum_agent::check_heap_profile, seeds: unum_agent::heap_profile_examples },
     Target { name: "push_keys", run: unum_server::check_keys_label, seeds: unum_server::keys_label_examples },
     Target { name: "answer", run: answer::run, seeds: answer::seeds },
     Target { name: "mysql_packets", run: mysql::packets, seeds: mysql::packet_seeds },

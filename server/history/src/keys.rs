@@ -20,6 +20,7 @@ pub fn key_of(table: &str) -> Option<&'static [&'static str]> {
         "database_errors" => &["code", "schema_name", "user", "digest"],
         "replication_topology" => &["direction", "channel", "peer_id", "peer_host", "peer_port"],
         "statement_plans" => &["schema_name", "digest", "plan_digest"],
+        "memory_consumers" => &["consumer"],
         "wait_events" => &["wait_event"],
         "io_stats" => &["object", "backend", "context"],
         "client_errors" => &["scope", "user", "host", "error_number"],

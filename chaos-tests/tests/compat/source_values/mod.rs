@@ -5,6 +5,7 @@ mod default_tls;
 mod failover;
 mod idle;
 mod kill;
+mod memory;
 mod mysql;
 mod mysql_evidence;
 mod mysql_restrictions;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer};
 use unum_host::collect::PUBLISHED_TABLES;
 use unum_host::{Program, SharedFile, Stamp};
 use unum_proto::model::secrets::{is_secret, is_secret_value};
+use unum_proto::schemas::current::MEMORY_CONSUMERS;
 use unum_proto::schemas::evidence::{EVENTS, LOG, PLANS};
 use unum_sdk::{Error, NodeKey};
 
@@ -18,7 +19,7 @@ use crate::setup::remedies;
 use crate::sources;
 use crate::sources::budget::Budget;
 use crate::sources::context::{Context, Options, Scope};
-use crate::sources::{Kind, TableSelection, Tls};
+use crate::sources::{Kind, Tls};
 
 /// Size limit for the agent's configuration file.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -232,10 +233,10 @@ impl NodeSpec {
             own.chain(hosts).map(|table| (table.to_owned(), "the agent".to_owned())).collect();
         let mut numbered = Vec::new();
         for (number, entry) in self.sources.iter().enumerate() {
-            let spec = &entry.spec;
-            let alike = self.sources.iter().filter(|other| other.spec.kind == spec.kind).count();
-            let before = self.sources[..number].iter().filter(|other| other.spec.kind == spec.kind).count();
-            let name = if alike > 1 { format!("{}_{}", spec.kind, before + 1) } else { spec.kind.to_string() };
+            let (spec, kind) = (&entry.spec, entry.kind_name());
+            let alike = self.sources.iter().filter(|other| other.kind_name() == kind).count();
+            let before = self.sources[..number].iter().filter(|other| other.kind_name() == kind).count();
+            let name = if alike > 1 { format!("{kind}_{}", before + 1) } else { kind };
             let to_error = |why: String| format!("source {name} of node {key}: {why}");
             // A default table that a later version added must not make an existing file invalid.
             let yields = |table: &str| {
@@ -243,11 +244,17 @@ impl NodeSpec {
                 let names_it = |other: &SourceEntry| {
                     other.spec.table.iter().chain(other.spec.tables.iter().flatten()).any(|name| name == table)
                 };
-                let is_shared = [EVENTS.name, LOG.name].contains(&table) && filled.contains_key(table);
-                let is_taken = is_shared || self.sources.iter().any(names_it);
-                spec.tables.is_none() && is_taken && !is_released
+                let is_shared =
+                    [EVENTS.name, LOG.name, MEMORY_CONSUMERS.name].contains(&table) && filled.contains_key(table);
+                // TiDB reports its memory only on the status port.
+                let has_profile = |other: &SourceEntry| {
+                    other.options.is_pprof || (other.spec.kind == Kind::Tidb && spec.kind == Kind::Mysql)
+                };
+                let is_profiled = table == MEMORY_CONSUMERS.name && self.sources.iter().any(has_profile);
+                let is_taken = is_shared || is_profiled || self.sources.iter().any(names_it);
+                spec.tables.is_none() && is_taken && !is_released && !entry.options.is_pprof
             };
-            let wanted = TableSelection::of(spec.kind, spec.tables.as_deref()).map_err(to_error)?.without(yields);
+            let wanted = entry.tables().map_err(to_error)?.without(yields);
             let state_dir = state_dir.map(|dir| dir.join(format!("agent-{}-{}-{name}.source", key.node_type, key.id)));
             let context = Context::new(spec, Options { state_dir, ..entry.options.clone() });
             if context.is_requested(PLANS.name) && !(entry.options.plans && wanted.has(PLANS.name)) {
@@ -355,7 +362,7 @@ fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::File;
+    use super::{File, MEMORY_CONSUMERS, PathBuf, Program};
 
     #[test]
     fn command_source_may_use_the_name_of_a_newly_added_default_table() {
@@ -411,6 +418,8 @@ mod tests {
         for (keys, expected) in [
             ("kind = 'mysql'\nallow_kill = 'yes'", "line 6: invalid type"),
             ("kind = 'mysql'\nallow_kill = true\nallow_kil = true", "line 7: unknown field `allow_kil`"),
+            ("kind = 'prof'", "line 5: unknown variant `prof`"),
+            ("kind = 'pprof'\ntables = ['metrics']", "pprof has no table metrics"),
             ("kind = 'redis'\nplans = true", "plans require"),
             ("kind = 'mysql'\ntables = ['statement_plans']", "plans require"),
             ("kind = 'prometheus'\nerror_log = 'a.log'", "reads no log"),
@@ -425,6 +434,26 @@ mod tests {
         ] {
             let why = parse(keys).unwrap_err();
             assert!(why.contains(expected), "{why}");
+        }
+    }
+
+    #[test]
+    fn only_one_source_of_a_node_publishes_memory_consumers() {
+        for (kinds, expected) in [
+            (["mysql", "tidb"], "tidb"),
+            (["mysql", "pd"], "mysql"),
+            (["pd", "pprof"], "pprof"),
+            (["prometheus", "pprof"], "pprof"),
+        ] {
+            let sources = kinds.map(|kind| {
+                let scheme = if kind == "mysql" { kind } else { "http" };
+                format!("[[node.source]]\nkind = '{kind}'\nurl = '{scheme}://unum@127.0.0.1:18000'\n")
+            });
+            let file =
+                File::parse(format!("[[node]]\ntype = 'db'\nid = 'a'\n{}", sources.concat()).as_bytes()).unwrap();
+            let mut opened = file.nodes[0].numbered(Some(&Program::at(PathBuf::from("unum")))).unwrap();
+            opened.retain(|source| source.wanted.has(MEMORY_CONSUMERS.name));
+            assert_eq!(opened.iter().map(|source| source.name.as_str()).collect::<Vec<_>>(), [expected]);
         }
     }
 

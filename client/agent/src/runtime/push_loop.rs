@@ -207,9 +207,11 @@ impl Node {
         }
         if self.publisher.feature_level() < FeatureLevel::V4 {
             // Until the upgrade is final, other nodes may use these names for tables of their own.
-            for (name, column) in
-                [(current::SOURCE_PROBLEMS.name, "is_optional"), (current::SOURCE_COSTS.name, "is_slowed")]
-            {
+            for (name, column) in [
+                (current::SOURCE_PROBLEMS.name, "is_optional"),
+                (current::SOURCE_COSTS.name, "is_slowed"),
+                (current::MEMORY_CONSUMERS.name, "stack"),
+            ] {
                 tables.retain(|table| table.schema.name.as_str() != name || table.schema.position(column).is_none());
             }
         }

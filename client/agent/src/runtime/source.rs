@@ -79,7 +79,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
     let mut lifecycle = Lifecycle::default();
     let mut state = State {
         name: source.name.clone(),
-        kind: source.spec.kind.to_string(),
+        kind: source.context.options().kind_name(&source.spec),
         address: source.spec.address(),
         ..State::default()
     };

@@ -8,11 +8,12 @@ use std::fmt;
 use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{DeserializeSeed, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use unum_proto::schemas::current::MEMORY_CONSUMERS;
 use unum_proto::schemas::processlist;
 
 use super::masked_settings::MaskedSettings;
 use crate::sources::context::Options;
-use crate::sources::{SourceSpec, TableSelection};
+use crate::sources::{Kind, SourceSpec, TableSelection, pprof};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SourceEntry {
@@ -24,10 +25,21 @@ pub(crate) struct SourceEntry {
 }
 
 impl SourceEntry {
+    pub(crate) fn kind_name(&self) -> String {
+        self.options.kind_name(&self.spec)
+    }
+
+    pub(super) fn tables(&self) -> Result<TableSelection, String> {
+        let named = self.spec.tables.as_deref();
+        match self.options.is_pprof {
+            true => TableSelection::among(&[MEMORY_CONSUMERS.name], pprof::KIND, named),
+            false => TableSelection::of(self.spec.kind, named),
+        }
+    }
+
     /// Whether the source publishes `processlist`.
     pub(super) fn has_sessions(&self) -> bool {
-        TableSelection::of(self.spec.kind, self.spec.tables.as_deref())
-            .is_ok_and(|wanted| wanted.has(processlist::TABLE.name))
+        self.tables().is_ok_and(|wanted| wanted.has(processlist::TABLE.name))
     }
 }
 
@@ -47,8 +59,13 @@ impl<'de> Visitor<'de> for Section {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<SourceEntry, A::Error> {
-        let mut filter =
-            Filter { map, allow_kill: false, mask_settings: MaskedSettings::default(), options: Options::default() };
+        let mut filter = Filter {
+            map,
+            is_at_kind: false,
+            allow_kill: false,
+            mask_settings: MaskedSettings::default(),
+            options: Options::default(),
+        };
         let spec = SourceSpec::deserialize(MapAccessDeserializer::new(&mut filter))?;
         Ok(SourceEntry {
             spec,
@@ -62,6 +79,8 @@ impl<'de> Visitor<'de> for Section {
 /// Collects the extra keys, and passes on all others.
 struct Filter<A> {
     map: A,
+    /// Whether the next value is that of `kind`.
+    is_at_kind: bool,
     allow_kill: bool,
     mask_settings: MaskedSettings,
     options: Options,
@@ -123,6 +142,10 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Filter<A> {
         loop {
             match self.map.next_key_seed(KeySeed(seed))? {
                 None => return Ok(None),
+                Some(Key::Kind(key)) => {
+                    self.is_at_kind = true;
+                    return Ok(Some(key));
+                }
                 Some(Key::Other(key)) => return Ok(Some(key)),
                 Some(Key::Extra(key, unused)) => {
                     self.read_extra(&key)?;
@@ -133,7 +156,31 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Filter<A> {
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
+        if std::mem::take(&mut self.is_at_kind) {
+            return self.map.next_value_seed(KindSeed { seed, is_pprof: &mut self.options.is_pprof });
+        }
         self.map.next_value_seed(seed)
+    }
+}
+
+/// Reads the value of `kind`, which can also be `pprof`.
+struct KindSeed<'a, V> {
+    seed: V,
+    is_pprof: &'a mut bool,
+}
+
+impl<'de, V: DeserializeSeed<'de>> DeserializeSeed<'de> for KindSeed<'_, V> {
+    type Value = V::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
+        let mut name = String::deserialize(deserializer)?;
+        if name == pprof::KIND {
+            *self.is_pprof = true;
+            name = Kind::Prometheus.to_string();
+        }
+        // The only possible error is an unknown variant, which ends with the list of kinds.
+        let kind = self.seed.deserialize(StrDeserializer::<serde::de::value::Error>::new(&name));
+        kind.map_err(|error| serde::de::Error::custom(format!("{error}, `{}`", pprof::KIND)))
     }
 }
 
@@ -141,6 +188,7 @@ struct KeySeed<K>(K);
 
 enum Key<K, V> {
     Extra(String, K),
+    Kind(V),
     Other(V),
 }
 
@@ -154,7 +202,7 @@ impl<'de, K: DeserializeSeed<'de>> DeserializeSeed<'de> for KeySeed<K> {
                 // The only possible error is an unknown field, which ends with the list of `SourceSpec`'s keys.
                 let field = self.0.deserialize(StrDeserializer::<serde::de::value::Error>::new(key));
                 field
-                    .map(Key::Other)
+                    .map(|field| if key == "kind" { Key::Kind(field) } else { Key::Other(field) })
                     .map_err(|error| serde::de::Error::custom(format!("{error}, `{}`", EXTRA_KEYS.join("`, `"))))
             }
         }

@@ -41,7 +41,7 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
         ("exclude_databases", !options.exclude_databases.is_empty(), &[Mysql, Postgres]),
         ("compatibility", options.compatibility.is_some(), &[Mysql, Postgres]),
         ("search_path", !options.search_path.is_empty(), &[Postgres]),
-        ("cost_budget", options.cost_budget.is_some(), &[Mysql, Postgres, Redis]),
+        ("cost_budget", options.cost_budget.is_some() && !options.is_pprof, &[Mysql, Postgres, Redis, Tidb, Pd]),
         ("redact_logs", options.redact_logs.is_some(), &[Mysql, Postgres, Redis, Pd, Tikv]),
         ("allow", spec.allow.is_some(), METRICS),
         ("deny", !spec.deny.is_empty(), METRICS),
@@ -56,7 +56,7 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
     let ignored = keys.iter().filter(|(_, is_set, kinds)| *is_set && !kinds.contains(&spec.kind));
     let ignored = ignored.map(|(key, _, kinds)| {
         let kinds = kinds.iter().map(|kind| format!("\"{kind}\"")).collect::<Vec<_>>().join(" or ");
-        format!("a {} source ignores {key}; remove it, or move it to a source of kind {kinds}", spec.kind)
+        format!("a {} source ignores {key}; remove it, or move it to a source of kind {kinds}", options.kind_name(spec))
     });
     let omits = |tables: &[&str]| {
         spec.tables.as_ref().is_some_and(|named| !named.iter().any(|name| tables.contains(&name.as_str())))

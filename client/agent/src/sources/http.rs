@@ -14,11 +14,15 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::budget::timed;
 use super::spec::{Secret, SourceSpec};
 use super::tls;
 
 /// Response size limit: several times the metrics of a large TiKV.
 const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Size limit for a profile, both before and after decompression.
+pub(super) const PROFILE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The timeout of a request is the source's timeout divided by this, so that a hung request leaves time for the others.
 const PARTS: u64 = 3;
@@ -29,7 +33,7 @@ const EXCERPT_CHARS_MAX: usize = 200;
 const CUSTOM_HEADERS: &str =
     "to send headers, run curl -fsS -H @HEADER_FILE URL in a command source with format = \"prometheus\"";
 
-const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
+pub(super) const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 
 /// An HTTP client for one source.
 #[derive(Debug)]
@@ -47,6 +51,8 @@ pub(super) struct Http {
     tls: Option<TlsClient>,
     /// A header that is sent as `true` with every request.
     flag: Option<&'static str>,
+    /// Whether it fetches profiles, which are compressed and count toward the cost budget.
+    reads_profiles: bool,
 }
 
 #[derive(Clone)]
@@ -131,12 +137,24 @@ impl Http {
             timeout: Duration::from_millis(spec.timeout.as_millis() as u64 / PARTS),
             tls,
             flag: None,
+            reads_profiles: false,
         })
     }
 
     /// Sends this header with the value `true` in every request.
     pub(super) fn with_flag(self, header: &'static str) -> Self {
         Self { flag: Some(header), ..self }
+    }
+
+    /// A client for the profiles under `directory`. The URL may already name that directory, or a profile in it.
+    pub(super) fn for_profiles(self, directory: &str) -> Self {
+        let prefix = self.base.split(directory).next().unwrap_or_default();
+        let base = format!("{prefix}{directory}");
+        Self { base, reads_profiles: true, ..self }
+    }
+
+    async fn metered<T>(&self, step: impl Future<Output = T>) -> T {
+        if self.reads_profiles { timed(step).await } else { step.await }
     }
 
     /// Fetches the configured URL. As the source's only request, it needs no separate timeout.
@@ -169,7 +187,8 @@ impl Http {
     async fn exchange(&self, method: Method, path: &str, body: String) -> Result<Answer, String> {
         let request_error = |why: &dyn std::fmt::Display| format!("{method} {path}: {why}");
         let bare = self.host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((bare, self.port)).await.map_err(|e| request_error(&e))?;
+        // The budget takes the time to connect for the network delay.
+        let stream = self.metered(TcpStream::connect((bare, self.port))).await.map_err(|e| request_error(&e))?;
         let mut request = Request::builder().method(&method).uri(path);
         if let Some(flag) = self.flag {
             request = request.header(flag, "true");
@@ -197,14 +216,14 @@ impl Http {
             .body(Full::new(Bytes::from(body)))
             .map_err(|e| request_error(&e))?;
         let answer = match &self.tls {
-            None => exchange(TokioIo::new(stream), request).await,
+            None => self.metered(exchange(TokioIo::new(stream), request, self.reads_profiles)).await,
             Some(TlsClient(config)) => {
                 let name = ServerName::try_from(bare.to_owned()).map_err(|e| request_error(&e))?;
                 let stream = TlsConnector::from(Arc::clone(config))
                     .connect(name, stream)
                     .await
                     .map_err(|e| request_error(&e))?;
-                exchange(TokioIo::new(stream), request).await
+                self.metered(exchange(TokioIo::new(stream), request, self.reads_profiles)).await
             }
         };
         answer.map_err(|why| request_error(&why))
@@ -221,7 +240,7 @@ fn describe(error: &hyper::Error) -> String {
     text
 }
 
-async fn exchange<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Answer, String>
+async fn exchange<S>(stream: S, request: Request<Full<Bytes>>, is_profile: bool) -> Result<Answer, String>
 where
     S: hyper::rt::Read + hyper::rt::Write + Unpin + Send + 'static,
 {
@@ -245,12 +264,12 @@ where
     if status == 401 && offers(b"Bearer") && !offers(b"Basic") {
         return Err(format!("status 401: the server requires a bearer token; {CUSTOM_HEADERS}"));
     }
-    let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX)
+    let body = Limited::new(answer.into_body(), if is_profile { PROFILE_BYTES_MAX } else { RESPONSE_BYTES_MAX })
         .collect()
         .await
         .map_err(|e| format!("cannot read the response: {e}"))?;
     let body = body.to_bytes();
-    if status == 200 && body.starts_with(GZIP_MAGIC) {
+    if status == 200 && !is_profile && body.starts_with(GZIP_MAGIC) {
         return Err(
             "the response is compressed; disable that, or run curl -fsS --compressed URL in a command source".into()
         );

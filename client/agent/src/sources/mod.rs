@@ -23,10 +23,12 @@ pub(crate) mod identity;
 pub(crate) mod kill;
 mod lock_chains;
 pub(crate) mod logs;
+mod memory;
 mod metrics;
 mod mysql;
 mod pd;
 pub(crate) mod postgres;
+pub(crate) mod pprof;
 mod prometheus;
 mod records;
 mod redact;
@@ -74,9 +76,10 @@ pub(crate) fn open_with(spec: &SourceSpec, program: &Program, context: Context) 
         Kind::Mysql => Box::new(mysql::Mysql::new(spec, program, context)?),
         Kind::Postgres => Box::new(postgres::Postgres::new(spec, program, context)?),
         Kind::Redis => Box::new(redis::Redis::new(spec, program, context)?),
-        Kind::Tidb => Box::new(tidb::Tidb::new(spec)?),
+        Kind::Tidb => Box::new(tidb::Tidb::new(spec, context)?),
         Kind::Pd => Box::new(pd::Pd::new(spec, context)?),
         Kind::Tikv => Box::new(tikv::Tikv::new(spec, context)?),
+        Kind::Prometheus if context.options().is_pprof => Box::new(pprof::Pprof::new(spec, context)?),
         Kind::Prometheus => Box::new(prometheus::Prometheus::new(spec)?),
         Kind::Command | Kind::File => Box::new(file::TextSource::new(spec, program, context.options().schema.clone())?),
     })

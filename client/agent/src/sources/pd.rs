@@ -21,6 +21,7 @@ use super::context::Context;
 use super::error::SourceError;
 use super::http::Http;
 use super::metrics::{Filter, Page};
+use super::pprof::Heap;
 use super::rows::{Rows, of_json};
 use super::source::{Cluster, Missing, Reading, SetOutcome, Source, TableSelection};
 use super::spec::SourceSpec;
@@ -55,6 +56,7 @@ pub(super) struct Pd {
     /// requests to the leader.
     own: Http,
     filter: Filter,
+    heap: Heap,
     log: ServerLog,
     /// The member's name, cached because PD does not report it while there is no leader.
     name: Mutex<Option<String>>,
@@ -106,6 +108,7 @@ impl Pd {
             http: Http::new(spec)?,
             own,
             filter: Filter::new(spec, Some(USUAL)),
+            heap: Heap::new(spec, context.clone())?,
             log: ServerLog::new(spec, context),
             name: Mutex::new(None),
         })
@@ -210,6 +213,7 @@ impl Source for Pd {
                 Err(why) => reading.missing.push(Missing::new("pd_members", why, no_leader)),
             }
         }
+        self.heap.add_to(&mut reading, wanted).await;
         Ok(reading)
     }
 

@@ -226,13 +226,14 @@ impl SetOutcome {
 pub struct TableSelection(Vec<&'static str>);
 
 /// Minimum read intervals for tables that are expensive and change slowly.
-const SELDOM: [(&str, Duration); 9] = [
+const SELDOM: [(&str, Duration); 10] = [
     ("config", Duration::from_secs(15)),
     ("table_sizes", Duration::from_secs(60)),
     ("table_activity", Duration::from_secs(60)),
     ("statements_summary_history", Duration::from_secs(60)),
     ("client_errors", Duration::from_secs(60)),
     ("pd_region_stats", Duration::from_secs(60)),
+    ("memory_consumers", Duration::from_secs(60)),
     ("index_usage", Duration::from_secs(300)),
     ("sequence_usage", Duration::from_secs(300)),
     ("database_sizes", Duration::from_secs(300)),
@@ -248,7 +249,11 @@ impl TableSelection {
     /// # Errors
     /// Fails on an unknown name. The message lists the available tables.
     pub fn of(kind: Kind, named: Option<&[String]>) -> Result<Self, String> {
-        let all = kind.tables();
+        Self::among(kind.tables(), &kind.to_string(), named)
+    }
+
+    /// Like [`Self::of`], for a kind of source that has the tables `all`.
+    pub(crate) fn among(all: &[&'static str], kind: &str, named: Option<&[String]>) -> Result<Self, String> {
         if all.is_empty() && named.is_some_and(|named| !named.is_empty()) {
             return Err(format!("a {kind} source has one table; replace tables with table = \"NAME\""));
         }

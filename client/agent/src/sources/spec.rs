@@ -69,6 +69,7 @@ impl Kind {
                 "database_log",
                 "database_events",
                 "statement_plans",
+                "memory_consumers",
             ],
             Self::Postgres => &[
                 PROCESSLIST,
@@ -108,7 +109,7 @@ impl Kind {
                 "database_log",
                 "database_events",
             ],
-            Self::Tidb => &["config", "metrics", "tidb_server"],
+            Self::Tidb => &["config", "metrics", "tidb_server", "memory_consumers"],
             Self::Pd => &[
                 "config",
                 "metrics",
@@ -118,6 +119,7 @@ impl Kind {
                 "pd_schedulers",
                 "pd_hot_stores",
                 "pd_region_stats",
+                "memory_consumers",
                 "database_log",
                 "database_events",
             ],

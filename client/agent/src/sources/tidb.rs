@@ -13,9 +13,11 @@ use unum_proto::schemas::workload::TIDB_SERVER;
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
 use super::config;
+use super::context::Context;
 use super::error::SourceError;
 use super::http::Http;
 use super::metrics::{Filter, Page};
+use super::pprof::Heap;
 use super::rows::{Rows, as_type, of_json};
 use super::source::{Missing, Persistence, Reading, SetOutcome, Source, TableSelection};
 use super::spec::SourceSpec;
@@ -48,6 +50,7 @@ const FORM_FIELDS: [(&str, &str); 5] = [
 pub(super) struct Tidb {
     http: Http,
     filter: Filter,
+    heap: Heap,
 }
 
 #[derive(Deserialize)]
@@ -92,8 +95,8 @@ fn form_field(key: &str) -> Option<&'static str> {
 }
 
 impl Tidb {
-    pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
-        Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, Some(USUAL)) })
+    pub(super) fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
+        Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, Some(USUAL)), heap: Heap::new(spec, context)? })
     }
 
     async fn settings(&self) -> Result<Json, String> {
@@ -147,6 +150,7 @@ impl Source for Tidb {
         // Override the start time from the metrics, which is a few seconds earlier. Alternating between the two times
         // would look like a restart.
         reading.process.started_at_us = started_at_us;
+        self.heap.add_to(&mut reading, wanted).await;
         Ok(reading)
     }
 

@@ -23,6 +23,7 @@ _NAMES = {
     "load",
     "lock_waits",
     "maintenance_progress",
+    "memory_consumers",
     "memory_usage",
     "metrics",
     "node_info",

@@ -37,8 +37,8 @@ use crate::counters::{SESSIONS, STATEMENTS};
 use crate::model::{Caveat, Diagnosis, Grade, Step};
 use crate::units::counted;
 
-/// Every table that [`diagnose`](crate::diagnose) can read, except the lists of history samples and `source_problems`,
-/// which restates `sources`.
+/// Every table that [`diagnose`](crate::diagnose) can read, except the lists of history samples and the tables that it
+/// can do without: `source_problems` and `memory_consumers`.
 pub const TABLES: &[&str] = &[
     "config",
     "config_change_nodes",

@@ -131,6 +131,17 @@ pub const SOURCE_PROBLEMS: PublishedTable = PublishedTable {
     ],
 };
 
+/// The parts of a process's heap. Agents publish it from feature level 4 on.
+pub const MEMORY_CONSUMERS: PublishedTable = PublishedTable {
+    name: "memory_consumers",
+    comment: "The 50 largest consumers of a process's heap, and the sum of the others",
+    columns: &[
+        ("consumer", Text, "Allocating function (Go), memory instrument (MySQL, MariaDB), or (other)"),
+        ("bytes", Int64, "Memory in use in bytes; in Go, an estimate"),
+        ("stack", Text, "The function's call path with the most memory, one function per line, innermost first (Go)"),
+    ],
+};
+
 /// Status variables.
 pub const STATUS: PublishedTable = extended!(
     super::STATUS,
@@ -208,6 +219,7 @@ pub const ALL: &[PublishedTable] = &[
     evidence::EVENTS,
     evidence::TOPOLOGY,
     evidence::PLANS,
+    MEMORY_CONSUMERS,
     super::METRICS,
     super::MEMORY_USAGE,
     super::TIDB_TRX,

@@ -9,7 +9,7 @@ CREATE RULE database_down SEVERITY CRITICAL
 HINT 'The agent is running but cannot read the database. Check that the database is running and accepts connections, then the address and password in agent.toml.'
 AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value, 'reachable' AS reference
 FROM cluster_sources
-WHERE status = 'up' AND state = 'failing' AND kind NOT IN ('command', 'file', 'prometheus');
+WHERE status = 'up' AND state = 'failing' AND kind NOT IN ('command', 'file', 'prometheus', 'pprof');
 
 CREATE RULE logins_failing SEVERITY CRITICAL FOR '30s'
 HINT 'The database serves open connections, but rejects a new login of the agent. If applications cannot connect either, check its access rules and connection limit. Otherwise check the account of the agent.'
@@ -88,7 +88,7 @@ CREATE RULE source_failing SEVERITY WARNING FOR '1m'
 HINT 'A command, file or Prometheus source fails, so its table is out of date. Run unum agent --check on the host of the agent.'
 AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value, 'ok' AS reference
 FROM cluster_sources
-WHERE status = 'up' AND state = 'failing' AND kind IN ('command', 'file', 'prometheus');
+WHERE status = 'up' AND state = 'failing' AND kind IN ('command', 'file', 'prometheus', 'pprof');
 
 CREATE RULE source_incomplete SEVERITY INFO FOR '10m'
 HINT 'The agent cannot read some tables, so rules that need them miss this node. Apply the remedy in the message, or remove those tables from the source in agent.toml.'

@@ -98,7 +98,7 @@ fn databases(stage: &Stage<'_>, node: &NodeKey) -> Vec<Polls> {
     let polls = |[kind, state, failures, last_success]: [ValueRef<'_>; 4]| {
         let is_failing = state == ValueRef::Text("failing") && !matches!(failures, ValueRef::UInt64(..=1));
         let answered_at_us = if let ValueRef::Timestamp(at_us) = last_success { Some(at_us) } else { None };
-        let is_database = !matches!(kind, ValueRef::Text("command" | "file" | "prometheus"));
+        let is_database = !matches!(kind, ValueRef::Text("command" | "file" | "prometheus" | "pprof"));
         is_database.then_some(Polls { is_failing, answered_at_us })
     };
     rows(stage.state, node, "sources", ["kind", "state", "failures", "last_success"]).filter_map(polls).collect()

@@ -54,6 +54,8 @@ pub(crate) struct Options {
     pub state_dir: Option<PathBuf>,
     /// The systemd unit whose journal holds the database's log.
     pub journal_unit: Option<String>,
+    /// Whether the source has `kind = "pprof"`. [`Kind`] cannot gain a variant, so its spec says `Prometheus`.
+    pub is_pprof: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -65,6 +67,11 @@ pub(crate) enum Release {
 }
 
 impl Options {
+    /// The source's kind, as `agent.toml` names it.
+    pub(crate) fn kind_name(&self, spec: &SourceSpec) -> String {
+        if self.is_pprof { super::pprof::KIND.to_owned() } else { spec.kind.to_string() }
+    }
+
     /// Whether the database's processes and files are on this host.
     pub(crate) fn is_local(&self, spec: &SourceSpec) -> bool {
         self.local.unwrap_or_else(|| spec.is_local())

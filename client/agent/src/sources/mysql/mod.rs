@@ -22,6 +22,7 @@ mod grants;
 mod identity;
 mod kill;
 mod locks;
+mod memory;
 mod option_file;
 mod plans;
 mod poll;

@@ -25,7 +25,7 @@ use super::slow::SlowQueries;
 use super::status::Status;
 use super::summary::Summary;
 use super::transactions::{LONG_QUEUE, LONG_QUEUE_POLLS, Transactions};
-use super::{identity, replication, settings, tables, tidb, topology, workload};
+use super::{identity, memory, replication, settings, tables, tidb, topology, workload};
 use crate::sources::SourceError;
 use crate::sources::budget::SESSION_TABLES;
 use crate::sources::context::{Context, Scope};
@@ -224,6 +224,7 @@ impl Collectors {
                 let missing = settings::missing_privilege(&mut session.conn, server).await?;
                 missing.into_iter().for_each(|gap| self.context.unavailable(gap));
             }
+            "memory_consumers" => memory::read(session, &self.context, reading).await?,
             "slow_query" => match self.slow.read(session, &self.spec, is_local).await? {
                 Ok(mut slow) => {
                     self.digests.link(std::slice::from_mut(&mut slow));

@@ -17,6 +17,10 @@ pub(super) const MIB: f64 = 1024.0 * 1024.0;
 /// The slowdown that competition for the CPU usually causes at most.
 const CPU_SLOWDOWN_MAX: f64 = 3.0;
 
+/// The period in which a part of the heap must have grown, and by how much, to be named.
+const HEAP_LOOKBACK_S: f64 = 3600.0;
+const HEAP_GROWTH_BYTES_MIN: f64 = 16.0 * MIB;
+
 const SLOWNESS: Cause = Cause { symptoms: &[Slower, Waits, Lag], ..DEFAULTS };
 
 fn processes(host: Case<'_>) -> Outcome<&Evidence> {
@@ -50,6 +54,23 @@ fn memory_consumer(case: Case<'_>) -> Outcome<Link> {
     Ok(processes(host)?.claim(format!("{} grew by {} of memory.", describe_process(row), bytes(growth))))
 }
 
+/// The part of the server's heap that grew most until the end of the range. One that the first sample does not list
+/// counts from zero.
+fn grown_heap_consumer(case: Case<'_>) -> Outcome<Link> {
+    let sql = format!(
+        "WITH seen AS (SELECT sample_id, consumer, `bytes` AS used FROM history.memory_consumers WHERE {} AND {})
+SELECT consumer, MAX(used) AS peak, MAX(used) - MAX(IF(sample_id = first_sample, used, 0)) AS growth
+FROM (SELECT MIN(sample_id) AS first_sample FROM seen) f CROSS JOIN seen
+WHERE consumer <> '(other)' GROUP BY consumer ORDER BY growth DESC, consumer LIMIT 1",
+        case.since(HEAP_LOOKBACK_S).range.condition(),
+        case.own()
+    );
+    let consumers = case.query("Memory consumers", sql)?;
+    let row = found(consumers.find(|row| row.value("growth") >= HEAP_GROWTH_BYTES_MIN))?;
+    let (name, growth, peak) = (row.string("consumer"), bytes(row.value("growth")), bytes(row.value("peak")));
+    Ok(consumers.claim(format!("In the server's heap, {name} grew most: by {growth}, to {peak}.")))
+}
+
 /// The server logged a failed allocation, or ended while its host had used 95% of its memory.
 pub(super) const OUT_OF_MEMORY: Cause = Cause {
     id: "out_of_memory",
@@ -68,6 +89,7 @@ pub(super) const OUT_OF_MEMORY: Cause = Cause {
         let sign = found(case.logged(&["out of memory", "cannot allocate memory"])?.or(full))?;
         Ok(outages::after_crash(case, symptom, Explanation::new(sign))?
             .because(optional(memory_consumer(before))?)
+            .detail(optional(grown_heap_consumer(before.widened(0, 1)))?)
             .detail(outages::last_running(case)?)
             .advise("Lower the memory per session or the number of sessions, or add memory."))
     },

@@ -71,7 +71,8 @@ fn trial(cause: &Cause, engine: &str, class: Class, lines: &[&str], status: Stat
         for marker in ["history.", "totals('", "deltas('", "changes('"] {
             for rest in query.sql.split(marker).skip(1) {
                 let table = rest.trim_start_matches('`').split(['`', '\'', ' ', '\n']).next().unwrap();
-                assert!(crate::TABLES.contains(&table), "add {table} to TABLES");
+                let is_optional = table == "memory_consumers";
+                assert!(is_optional || crate::TABLES.contains(&table), "add {table} to TABLES");
             }
         }
         let rows =
