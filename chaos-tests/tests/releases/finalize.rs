@@ -72,7 +72,10 @@ async fn finalizing_adds_new_builtin_rules_without_restoring_edited_or_dropped_r
     let (kept, added): (Vec<_>, Vec<_>) = after.into_iter().partition(|rule| before.contains(rule));
     assert_eq!(kept, before);
     let names: Vec<_> = added.iter().filter_map(|rule| rule.split('|').next()).collect();
-    assert_eq!(names, ["incident", "logins_failing", "redis_cluster_down", "rollout_stopped", "writes_failing"]);
+    assert_eq!(
+        names,
+        ["incident", "logins_failing", "redis_cluster_down", "rollout_stopped", "schema_drift", "writes_failing"]
+    );
     Ok(())
 }
 

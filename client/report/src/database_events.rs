@@ -59,6 +59,7 @@ pub(crate) fn describe(row: &Record) -> Option<String> {
     match kind {
         _ if row.text("origin") == Some("user") => Some(format!("Recorded {kind}: {message}.")),
         "crash" | "promotion" | "demotion" | "server_change" | "plan_change" => Some(format!("{message}.")),
+        "ddl" if row.text("statement").is_none() => Some(format!("{message}.")),
         // The statement may have run on another server of the cluster.
         "ddl" => Some("A DDL job finished:".into()),
         _ => None,

@@ -12,7 +12,7 @@ pub fn key_of(table: &str) -> Option<&'static [&'static str]> {
         "sources" => &["source"],
         "replication" => &["role", "channel", "peer"],
         "database_sizes" => &["schema_name"],
-        "table_sizes" | "table_activity" => &["schema_name", "table_name"],
+        "table_sizes" | "table_activity" | "table_definitions" => &["schema_name", "table_name"],
         "index_usage" => &["schema_name", "table_name", "index_name"],
         "sequence_usage" => &["schema_name", "sequence_name", "table_name", "column_name"],
         "session_samples" => &["schema_name", "digest", "wait_class", "wait_event"],

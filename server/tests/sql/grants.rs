@@ -104,6 +104,13 @@ async fn reader_role_cannot_read_tables_with_statement_text() {
         assert_eq!(matches!(read, Err(Error::Denied(_))), has_statements, "{}", table.name);
     }
     assert!(with_statements >= 7);
+
+    let state = std::sync::Arc::make_mut(&mut fixture.state);
+    state.apply(state.revision + 1, Command::SetLevel { at_us: 0, level: FeatureLevel::V4 });
+    fixture.ask_as("ann", &ActiveRoles::All);
+    for table in ["cluster_table_definitions", "inspection.schema_drift"] {
+        assert!(matches!(fixture.answer(&format!("SELECT * FROM {table}")).await, Err(Error::Denied(_))), "{table}");
+    }
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 mod budget;
 mod default_tls;
+mod definitions;
 mod failover;
 mod idle;
 mod kill;

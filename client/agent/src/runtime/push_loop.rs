@@ -211,6 +211,7 @@ impl Node {
                 (current::SOURCE_PROBLEMS.name, "is_optional"),
                 (current::SOURCE_COSTS.name, "is_slowed"),
                 (current::MEMORY_CONSUMERS.name, "stack"),
+                (current::TABLE_DEFINITIONS.name, "is_schema_complete"),
             ] {
                 tables.retain(|table| table.schema.name.as_str() != name || table.schema.position(column).is_none());
             }

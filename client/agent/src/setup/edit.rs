@@ -40,14 +40,15 @@ pub(super) fn name(node: &NodeSpec) -> String {
 }
 
 fn entries(node: &NodeSpec) -> Vec<Entry> {
-    let entries = node.sources.iter().map(|source| &source.spec).map(|spec| {
+    let entries = node.sources.iter().map(|source| {
+        let spec = &source.spec;
         let text = spec.url.as_deref().unwrap_or_default();
         // An unescaped password could be mistaken for a part of the address.
         let rest = text.rsplit_once('@').filter(|_| has_inline_password(text));
         let url = Url::parse(&rest.map_or(text.to_owned(), |(_, rest)| format!("tcp://{rest}")));
         Entry {
             node: name(node),
-            kind: spec.kind.to_string(),
+            kind: source.kind_name(),
             address: url.ok().and_then(|url| server(spec.kind, &url)).unwrap_or_else(|| spec.address()),
             password_file: if let Some(Secret::File(path)) = &spec.password { Some(path.clone()) } else { None },
         }

@@ -13,6 +13,7 @@
 pub(crate) mod budget;
 mod config;
 pub(crate) mod context;
+mod definitions;
 mod digest;
 mod error;
 pub(crate) mod evidence;

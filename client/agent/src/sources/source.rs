@@ -226,7 +226,7 @@ impl SetOutcome {
 pub struct TableSelection(Vec<&'static str>);
 
 /// Minimum read intervals for tables that are expensive and change slowly.
-const SELDOM: [(&str, Duration); 10] = [
+const SELDOM: [(&str, Duration); 11] = [
     ("config", Duration::from_secs(15)),
     ("table_sizes", Duration::from_secs(60)),
     ("table_activity", Duration::from_secs(60)),
@@ -234,6 +234,7 @@ const SELDOM: [(&str, Duration); 10] = [
     ("client_errors", Duration::from_secs(60)),
     ("pd_region_stats", Duration::from_secs(60)),
     ("memory_consumers", Duration::from_secs(60)),
+    ("table_definitions", Duration::from_secs(60)),
     ("index_usage", Duration::from_secs(300)),
     ("sequence_usage", Duration::from_secs(300)),
     ("database_sizes", Duration::from_secs(300)),

@@ -70,6 +70,7 @@ impl Kind {
                 "database_events",
                 "statement_plans",
                 "memory_consumers",
+                "table_definitions",
             ],
             Self::Postgres => &[
                 PROCESSLIST,
@@ -94,6 +95,7 @@ impl Kind {
                 "database_log",
                 "database_events",
                 "statement_plans",
+                "table_definitions",
             ],
             Self::Redis => &[
                 PROCESSLIST,

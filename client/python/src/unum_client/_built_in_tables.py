@@ -55,6 +55,7 @@ _NAMES = {
     "status",
     "systeminfo",
     "table_activity",
+    "table_definitions",
     "table_sizes",
     "tables",
     "tidb_server",

@@ -17,6 +17,10 @@ use crate::{Nodes, Record};
 /// For a long episode, sessions and gauges are read only from this many samples at its start and at its end.
 const EDGE_SAMPLES: u64 = 15;
 
+/// The subjects of queries that only add detail to a cause.
+pub(super) const DEFINITIONS: &str = "Table definitions";
+pub(super) const MEMORY_CONSUMERS: &str = "Memory consumers";
+
 /// Why a function has no result.
 #[derive(Debug)]
 pub(super) enum Stop {
@@ -208,7 +212,10 @@ impl<'a> Reader<'a> {
     pub(super) async fn run(&mut self, subject: &str, sql: String) -> Result<(Source, Vec<Record>), Error> {
         let (source, rows) = self.context.run(sql).await?;
         if source.status != Status::NoData && self.caveats.iter().all(|caveat| caveat.subject != subject) {
-            self.caveats.extend(Caveat::of(subject, &source));
+            // Grants from before a table existed must not make a user's rules fail.
+            let is_optional = source.status == Status::Withheld && [DEFINITIONS, MEMORY_CONSUMERS].contains(&subject);
+            let status = if is_optional { Status::NoData } else { source.status };
+            self.caveats.extend(Caveat::of(subject, &source).map(|caveat| Caveat { status, ..caveat }));
         }
         Ok((source, rows))
     }

@@ -38,7 +38,7 @@ use crate::model::{Caveat, Diagnosis, Grade, Step};
 use crate::units::counted;
 
 /// Every table that [`diagnose`](crate::diagnose) can read, except the lists of history samples and the tables that it
-/// can do without: `source_problems` and `memory_consumers`.
+/// can do without: `source_problems`, `memory_consumers` and `table_definitions`.
 pub const TABLES: &[&str] = &[
     "config",
     "config_change_nodes",

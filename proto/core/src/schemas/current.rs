@@ -142,6 +142,22 @@ pub const MEMORY_CONSUMERS: PublishedTable = PublishedTable {
     ],
 };
 
+/// The structure of a database's tables. Agents publish it from feature level 4 on.
+pub const TABLE_DEFINITIONS: PublishedTable = PublishedTable {
+    name: "table_definitions",
+    comment: "Columns, indexes, constraints and triggers; one row per table",
+    columns: &[
+        ("schema_name", Text, "Schema; in PostgreSQL, always database.schema"),
+        ("table_name", Text, "Table name"),
+        ("fingerprint", Text, "Hash of the whole definition; NULL if it has not been read"),
+        ("definition", Text, "One sorted line per column, index, constraint and trigger"),
+        ("checked_at", Timestamp, "Time at which the running agent first read this definition (agent clock)"),
+        ("engine", Text, "postgres, mysql or mariadb"),
+        ("is_schema_complete", Bool, "Whether every table of this schema has a row"),
+        ("cut", Bool, "Whether the definition was truncated"),
+    ],
+};
+
 /// Status variables.
 pub const STATUS: PublishedTable = extended!(
     super::STATUS,
@@ -220,6 +236,7 @@ pub const ALL: &[PublishedTable] = &[
     evidence::TOPOLOGY,
     evidence::PLANS,
     MEMORY_CONSUMERS,
+    TABLE_DEFINITIONS,
     super::METRICS,
     super::MEMORY_USAGE,
     super::TIDB_TRX,

@@ -5,6 +5,9 @@
 
 mod built_in;
 pub mod current;
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub mod definition;
 pub mod evidence;
 #[cfg(feature = "full")]
 #[doc(hidden)]

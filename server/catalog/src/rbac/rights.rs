@@ -32,6 +32,9 @@ const STATEMENTS: [&str; 8] = [
 const STATEMENTS_OF_LEVEL_3: [&str; 5] =
     ["session_activity", "database_errors", "database_log", "database_events", "statement_plans"];
 
+/// The same from feature level 4 on. Definitions have the constants of DDL statements.
+const STATEMENTS_OF_LEVEL_4: [&str; 1] = ["table_definitions"];
+
 /// Tables that show how nodes are configured.
 const SETTINGS: [&str; 5] = [CONFIG_TABLE, "config_changes", "config_change_nodes", "config_history", "config_drift"];
 
@@ -111,8 +114,10 @@ impl Rights {
     }
 
     fn has_statements(&self, table: &str) -> bool {
-        let is_level_3 = self.0.as_ref().is_some_and(|granted| granted.level >= FeatureLevel::V3);
-        STATEMENTS.contains(&table) || (is_level_3 && STATEMENTS_OF_LEVEL_3.contains(&table))
+        let has_level = |level: FeatureLevel| self.0.as_ref().is_some_and(|granted| granted.level >= level);
+        STATEMENTS.contains(&table)
+            || (has_level(FeatureLevel::V3) && STATEMENTS_OF_LEVEL_3.contains(&table))
+            || (has_level(FeatureLevel::V4) && STATEMENTS_OF_LEVEL_4.contains(&table))
     }
 
     fn of_scopes(&self, is: impl Fn(&Privilege) -> bool) -> bool {

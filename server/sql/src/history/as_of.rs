@@ -21,6 +21,7 @@ use crate::mysql::warnings;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use crate::tables::past::Past;
 use crate::tables::read_context::{ReadContext, Reads};
+use crate::tables::schema_drift;
 use crate::tables::unum::nodes;
 use crate::{Error, Named};
 
@@ -44,6 +45,8 @@ impl Needed {
             let system = view.system_tables.iter().find(|table| table.schema == schema && table.name == name);
             let (tables, pushed) = match system.map(|table| table.reads) {
                 Some(_) if schema == DEFAULT_SCHEMA && name == nodes::TABLE.name => continue,
+                // It also depends on the topology, which would not be loaded.
+                Some(_) if name == schema_drift::TABLE.name => return Err(not_sampled(&schema, &name)),
                 Some(Reads::Pushed(pushed)) if schema != DEFAULT_SCHEMA => (&mut needed.loaded, pushed),
                 None if schema == DEFAULT_SCHEMA => (&mut needed.streamed, cluster_table(&name).unwrap_or(&name)),
                 _ => return Err(not_sampled(&schema, &name)),

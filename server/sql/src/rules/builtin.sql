@@ -426,6 +426,15 @@ AS SELECT d.node_type, d.node_id, d.`key` AS item, d.actual AS value, d.expected
 FROM config_drift d JOIN nodes n ON n.node_type = d.node_type AND n.id = d.node_id
 WHERE d.reason = 'desired' AND d.state = 'applied' AND n.status <> 'removed';
 
+-- The hour lets a migration reach all servers.
+CREATE RULE schema_drift SEVERITY WARNING FOR '1h'
+HINT 'The table differs from that of the primary or of the schema_group. See inspection.schema_drift for each object. Finish the migration, or acknowledge the finding if the difference is intended.'
+AS SELECT node_type, node_id, CONCAT(schema_name, '.', table_name) AS item,
+  CONCAT(MIN(CONCAT(`object`, ': ', reason)), IF(COUNT(*) > 1, CONCAT(', and ', COUNT(*) - 1, ' more'), '')) AS value,
+  COALESCE(MIN(reference_node), 'no majority') AS reference
+FROM inspection.schema_drift
+GROUP BY node_type, node_id, schema_name, table_name;
+
 -- One finding per node type and setting. The exceptions are addresses, paths, identities, replication positions and
 -- roles, and build details, which mixed_versions covers. CASE matches them only against the settings that differ.
 CREATE RULE settings_differ SEVERITY INFO FOR '1h'

@@ -30,6 +30,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::streamed(&rollouts::ROLLOUTS, rollouts::rollout_rows),
     Entry::streamed(&rollouts::NODES, rollouts::node_rows),
     Entry::streamed(&rollouts::EVIDENCE, rollouts::evidence_rows),
+    Entry::stateful(&super::schema_drift::TABLE, super::schema_drift::rows),
 ];
 
 /// Whether a system table shows findings.

@@ -28,6 +28,7 @@ pub mod reader;
 pub mod registry;
 pub mod rollouts;
 pub mod scan;
+pub(crate) mod schema_drift;
 pub(crate) mod stored_views;
 mod system_scan;
 pub mod unum;

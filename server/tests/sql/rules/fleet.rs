@@ -102,6 +102,9 @@ impl Fleet {
             ["down", node] => self.silence(key(node), NodeStatus::Down),
             ["remove", node] => drop(self.apply(Command::RemoveNode { at_us: self.at_us, node: key(node) })),
             ["version", node, version] => self.push(node, |push| version.clone_into(&mut push.node.version)),
+            ["label", node, name, value] => {
+                self.push(node, |push| drop(push.node.labels.insert(name.into(), value.into())))
+            }
             ["reject", node, table] => self.push(node, |push| push.refused.push(TableRefusal::new(table, "too large"))),
             ["outage", node, table] => self.push(node, |push| push.refused.push(TableRefusal::stale(table, "failing"))),
             ["set", node, setting, value, outcome] => self.set(key(node), setting, value, outcome),

@@ -16,6 +16,7 @@ use super::sequences;
 use super::session::{integer, named, rows};
 use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS, TABLE_KEY, index_reads, join, too_many_tables};
 use crate::sources::context::Options;
+use crate::sources::definitions::Listing;
 use crate::sources::rows::{Named, text, text_ref};
 
 /// The tables that [`Catalog::read`] provides.
@@ -42,6 +43,7 @@ struct Table {
     name: String,
     engine: Option<String>,
     is_sequence: bool,
+    created_at: Option<String>,
     row_count: Option<u64>,
     data_bytes: Option<u64>,
     index_bytes: Option<u64>,
@@ -57,6 +59,7 @@ impl Table {
             name: text(row, "table_name").unwrap_or_default(),
             engine: text(row, "engine"),
             is_sequence: text_ref(row, "table_type") == Some("SEQUENCE"),
+            created_at: text(row, "create_time"),
             row_count: number("table_rows"),
             data_bytes: number("data_length"),
             index_bytes: number("index_length"),
@@ -127,11 +130,7 @@ impl Catalog {
         options: &Options,
         most: usize,
     ) -> Result<Vec<Named>, Error> {
-        let is_sizes = parts.table == "table_sizes";
-        if is_sizes || self.expires_at.is_none_or(|at| at <= Instant::now()) {
-            self.scan(parts).await?;
-            self.expires_at = Some(Instant::now() + if is_sizes { SIZES_SCAN_AGE_MAX } else { SCAN_AGE_MAX });
-        }
+        self.refresh(parts).await?;
         if self.tables.len() >= OBJECTS_MAX {
             parts.missing.push(too_many_tables(parts.table));
         }
@@ -146,6 +145,34 @@ impl Catalog {
             "index_usage" => self.index_usage(parts.conn, most).await,
             _ => self.sequence_usage(parts, most).await,
         }
+    }
+
+    /// The visible tables of each database, with their creation time, which `ALTER TABLE` renews. `None` if there are
+    /// too many to list.
+    pub(super) async fn listings(&mut self, parts: &mut Parts<'_>) -> Result<Option<BTreeMap<String, Listing>>, Error> {
+        self.refresh(parts).await?;
+        if self.tables.len() >= OBJECTS_MAX {
+            return Ok(None);
+        }
+        let mut listings = BTreeMap::<String, Listing>::new();
+        for table in self.tables.iter().filter(|table| !table.is_sequence) {
+            // MariaDB reports no engine for a table that it cannot open.
+            let signature = table.engine.is_some().then(|| table.created_at.clone().unwrap_or_default());
+            listings
+                .entry(table.schema.clone())
+                .or_default()
+                .insert((table.schema.clone(), table.name.clone()), signature);
+        }
+        Ok(Some(listings))
+    }
+
+    async fn refresh(&mut self, parts: &mut Parts<'_>) -> Result<(), Error> {
+        let is_sizes = parts.table == "table_sizes";
+        if is_sizes || self.expires_at.is_none_or(|at| at <= Instant::now()) {
+            self.scan(parts).await?;
+            self.expires_at = Some(Instant::now() + if is_sizes { SIZES_SCAN_AGE_MAX } else { SCAN_AGE_MAX });
+        }
+        Ok(())
     }
 
     async fn scan(&mut self, parts: &mut Parts<'_>) -> Result<(), Error> {

@@ -76,13 +76,13 @@ fn grant_all_sequences(server: &Server) -> String {
 }
 
 /// The privileges that the lines of `SHOW GRANTS` list for `scope`, such as `*.*`.
-fn granted<'a>(grants: &'a [String], scope: &str) -> Vec<&'a str> {
+pub(super) fn granted<'a>(grants: &'a [String], scope: &str) -> Vec<&'a str> {
     let separator = format!(" ON {scope} TO ");
     let lists = grants.iter().filter_map(|grant| grant.strip_prefix("GRANT ")?.split_once(separator.as_str()));
     lists.flat_map(|(list, _)| list.split(',')).map(str::trim).collect()
 }
 
-fn has_any(granted: &[&str], names: &[&str]) -> bool {
+pub(super) fn has_any(granted: &[&str], names: &[&str]) -> bool {
     granted.iter().any(|name| *name == "ALL PRIVILEGES" || names.contains(name))
 }
 

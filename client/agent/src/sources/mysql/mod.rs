@@ -14,6 +14,7 @@ mod catalog;
 mod connection;
 pub(super) mod deadlocks;
 mod defaults;
+mod definitions;
 pub(super) mod error_log;
 mod errors;
 mod flavor;

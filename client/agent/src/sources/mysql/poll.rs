@@ -25,10 +25,11 @@ use super::slow::SlowQueries;
 use super::status::Status;
 use super::summary::Summary;
 use super::transactions::{LONG_QUEUE, LONG_QUEUE_POLLS, Transactions};
-use super::{identity, memory, replication, settings, tables, tidb, topology, workload};
+use super::{definitions, identity, memory, replication, settings, tables, tidb, topology, workload};
 use crate::sources::SourceError;
 use crate::sources::budget::SESSION_TABLES;
 use crate::sources::context::{Context, Scope};
+use crate::sources::definitions::Definitions;
 use crate::sources::digest::Digests;
 use crate::sources::redact::Dialect;
 use crate::sources::rows::{Named, text_ref};
@@ -48,6 +49,7 @@ pub(super) struct Collectors {
     applications: Applications,
     catalog: Catalog,
     deadlocks: Deadlocks,
+    definitions: Definitions,
     digests: Digests,
     error_log: ErrorLog,
     errors: Errors,
@@ -71,6 +73,7 @@ impl Collectors {
             applications: Applications::default(),
             catalog: Catalog::default(),
             deadlocks: Deadlocks::default(),
+            definitions: Definitions::default(),
             digests: Digests::new(Dialect::MySql),
             error_log: ErrorLog::default(),
             errors: Errors::default(),
@@ -248,6 +251,11 @@ impl Collectors {
                     "database_log" => self.error_log.read(parts, &mut self.status, &self.context, is_local).await?,
                     "database_events" => self.deadlocks.read(parts, &mut self.status, &self.context).await?,
                     "statement_plans" => self.plans.read(parts, &self.spec, &self.context).await?,
+                    "table_definitions" => {
+                        let Self { catalog, definitions: known, spec, context, .. } = self;
+                        let read = definitions::read(parts, catalog, known, spec, context).await?;
+                        reading.tables.push(read);
+                    }
                     _ => found = self.read_rows(parts).await?,
                 }
                 gaps::disabled_consumers(parts).await?.into_iter().for_each(|gap| self.context.unavailable(gap));

@@ -14,6 +14,7 @@ use super::quoting::identifier;
 use super::session::{APPLICATION, OpenError, Server, Session};
 use super::{Postgres, queries, workload};
 use crate::sources::context::Release;
+use crate::sources::definitions::{self, Definitions};
 use crate::sources::rows::{Named, number, text, text_ref};
 use crate::sources::source::{Missing, Reading};
 
@@ -48,12 +49,15 @@ const DATABASES: &str = "SELECT oid, datname, datname = current_database() AS is
     has_database_privilege(oid, 'CONNECT') AS may_connect FROM pg_database WHERE datallowconn AND NOT datistemplate";
 
 /// The tables that are read in each database. The others are server-wide.
-pub(super) const TABLES: [&str; 4] = ["table_sizes", "table_activity", "index_usage", "sequence_usage"];
+pub(super) const TABLES: [&str; 5] =
+    ["table_sizes", "table_activity", "index_usage", "sequence_usage", definitions::TABLE];
 
 #[derive(Debug, Default)]
 pub(super) struct Databases {
     others: BTreeMap<String, Database>,
     tables: BTreeMap<&'static str, Table>,
+    /// The rows of `table_definitions`, which outlast a failed read. `tables` has only its problems.
+    definitions: Definitions,
     /// The OIDs of the databases in which the agent has a server connection.
     connected: BTreeSet<String>,
     limit: VisitLimit,
@@ -104,6 +108,7 @@ impl Databases {
     pub(super) fn forget(&mut self) {
         self.others.clear();
         self.connected.clear();
+        self.definitions = Definitions::default();
         self.tables.values_mut().for_each(|table| *table = Table::default());
     }
 
@@ -145,6 +150,7 @@ impl Databases {
             table.rows.retain(|(_, database, _)| is_kept(database));
             table.problems.retain(|database, _| is_kept(database));
         }
+        self.definitions.retain(is_kept);
     }
 
     /// The databases to visit, in order.
@@ -261,11 +267,27 @@ impl Postgres {
         Ok(rows)
     }
 
+    /// Reads one of the [`TABLES`] in the session's database, and returns the rows for [`Databases::store`].
+    async fn read_in(
+        &self,
+        session: &Session,
+        databases: &mut Databases,
+        database: &str,
+        table: &str,
+        limit: Duration,
+    ) -> Result<Vec<Named>, Error> {
+        if table == definitions::TABLE {
+            self.read_definitions(session, &mut databases.definitions, database, limit).await?;
+            return Ok(Vec::new());
+        }
+        self.top_rows(session, table, limit).await
+    }
+
     /// Reads `table` in the session's database, and marks it as due in the others.
     pub(super) async fn read_own_database(&self, session: &Session, table: &'static str) -> Result<(), Error> {
         let (listed, connected) = (self.list_databases(session).await?, connected(session).await?);
-        let rows = self.top_rows(session, table, self.spec.timeout / 2).await?;
         let databases = &mut *self.databases.lock().await;
+        let rows = self.read_in(session, databases, OWN, table, self.spec.timeout / 2).await?;
         databases.store(table, OWN, Ok(rows), &session.server, self.spec.rows_max);
         databases.connected = connected;
         let mut known = std::mem::take(&mut databases.others);
@@ -315,7 +337,11 @@ impl Postgres {
         }
         databases.prune();
         for table in tables {
-            self.add(table, databases.tables[table].rows.iter().map(|(.., row)| row.clone()).collect(), reading);
+            if *table == definitions::TABLE {
+                reading.tables.push(databases.definitions.table("postgres", &self.context));
+            } else {
+                self.add(table, databases.tables[table].rows.iter().map(|(.., row)| row.clone()).collect(), reading);
+            }
             self.report(databases.gaps(table, server, began), reading);
         }
     }
@@ -330,7 +356,7 @@ impl Postgres {
         let session = self.open(Some(name)).await?;
         databases.connected = connected(&session).await.map_err(|error| OpenError::Failed(error.into()))?;
         for table in due.clone() {
-            let result = match self.top_rows(&session, table, self.spec.timeout / 4).await {
+            let result = match self.read_in(&session, databases, name, table, self.spec.timeout / 4).await {
                 Ok(rows) => Ok(rows),
                 Err(error) => match Gap::of(table, &error, &session) {
                     Some(Gap::Missing(missing) | Gap::Unavailable(missing)) => Err(missing),

@@ -11,6 +11,7 @@ mod activity;
 mod connection;
 mod crashes;
 mod databases;
+mod definitions;
 mod failures;
 mod gaps;
 mod grants;

@@ -1,10 +1,11 @@
 //! Changed settings and schemas that bear on the symptom. Other changes are listed as coincidences.
 
 use super::settings::{Trigger, changed};
-use super::{Cause, DEFAULTS, Explanation, SQL_ENGINES, plans};
+use super::{Cause, DEFAULTS, Explanation, SQL_ENGINES, definitions, plans};
 use crate::diagnosis::case::{found, optional, require};
 use crate::diagnosis::symptoms::Class::{Errors, Lag, SlightlySlower, Slower, Waits};
 use crate::diagnosis::text::{is_ddl, names, shares_table, starts_with};
+use crate::model::{Grade, Link};
 
 /// As the symptom began, a setting changed that can have this effect: one for durability, logging, concurrency, caches
 /// or JIT for a slowdown, and one for timeouts, modes or limits for errors. This is always coincident.
@@ -42,7 +43,18 @@ pub(super) const SCHEMA: Cause = Cause {
             work.is_some() && KINDS.split(' ').any(|kind| names(ddl, kind))
         };
         let text = "The definition of one of the statement's tables changed.";
-        let change = found(case.onset().ran_connected(text, is_related, adds_work)?)?;
+        let ran = case.onset().ran_connected(text, is_related, adds_work)?;
+        let changes = definitions::changes(case, symptom)?;
+        let seen = changes.into_iter().filter(|change| !change.removes_index()).map(|change| {
+            let is_connected = work.is_some() && change.can_add_work();
+            let statement = ran
+                .as_ref()
+                .filter(|link| !is_connected || link.grade > Grade::Coincident)
+                .and_then(|link| link.statement.clone());
+            Link { statement, ..change.link }.measured_if(is_connected)
+        });
+        // A definition wins a tie. The statement also covers what definitions omit, such as MySQL's triggers.
+        let change = found(ran.clone().into_iter().chain(seen).max_by_key(|link| link.grade))?;
         plans::with_plan(
             case,
             symptom,

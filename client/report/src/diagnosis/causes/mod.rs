@@ -5,6 +5,7 @@
 
 mod changes;
 mod connections;
+mod definitions;
 mod errors;
 mod explanation;
 mod locks;

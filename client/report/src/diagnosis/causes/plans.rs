@@ -1,7 +1,7 @@
 //! Why a statement does more work per execution.
 
 use super::settings::Trigger::{Changed, Lowered, SetTo};
-use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, settings};
+use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, definitions, settings};
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::Engine;
 use crate::diagnosis::symptoms::Class::{SlightlySlower, Slower, Waits};
@@ -220,15 +220,25 @@ WHERE sample_id IN ({}, {}) AND {} GROUP BY 1, 2 ORDER BY 3, 1, 2 LIMIT 5000",
                 row.string("table_name")
             ))
         });
-        let advice = "Restore the index. On PostgreSQL, use CREATE INDEX CONCURRENTLY, which does not block writes.";
-        let advice = if case.engine()? == Engine::Postgres { advice } else { "Restore the index." };
-        with_plan(
-            case,
-            symptom,
-            Explanation::new(found(gone.into_iter().chain(removal).max_by_key(|link| link.grade))?)
-                .through(work)
-                .advise(advice),
-        )
+        let mut removed = definitions::changes(case, symptom)?;
+        removed.retain(|change| change.removes_index());
+        let culprit = match removed.first() {
+            Some(change) => Link { statement: removal.and_then(|link| link.statement), ..change.link.clone() },
+            None => found(gone.into_iter().chain(removal).max_by_key(|link| link.grade))?,
+        };
+        let online = match case.engine()? {
+            Engine::Postgres => " On PostgreSQL, use CREATE INDEX CONCURRENTLY, which does not block writes.",
+            _ => "",
+        };
+        let mut explanation = Explanation::new(culprit).through(work);
+        if removed.is_empty() {
+            explanation = explanation.advise(format!("Restore the index.{online}"));
+        }
+        for change in removed {
+            let advice = format!("Restore the index in {}.{online}", change.schema());
+            explanation = explanation.run(case, &advice, change.restoring_statement());
+        }
+        with_plan(case, symptom, explanation)
     },
     ..PLANS
 };

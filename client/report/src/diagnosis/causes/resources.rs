@@ -5,7 +5,7 @@ use super::outages::is_server;
 use super::settings::Trigger::Lowered;
 use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, outages, plans, waits};
 use crate::Record;
-use crate::diagnosis::case::{Case, Evidence, Outcome, found, heaviest, optional, require};
+use crate::diagnosis::case::{Case, MEMORY_CONSUMERS, Evidence, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::{Engine, in_class, in_event};
 use crate::diagnosis::symptoms::Class::{Crash, Down, Errors, Lag, Restart, SlightlySlower, Slower, Waits};
 use crate::diagnosis::text::{from_to, is_write};
@@ -65,7 +65,7 @@ WHERE consumer <> '(other)' GROUP BY consumer ORDER BY growth DESC, consumer LIM
         case.since(HEAP_LOOKBACK_S).range.condition(),
         case.own()
     );
-    let consumers = case.query("Memory consumers", sql)?;
+    let consumers = case.query(MEMORY_CONSUMERS, sql)?;
     let row = found(consumers.find(|row| row.value("growth") >= HEAP_GROWTH_BYTES_MIN))?;
     let (name, growth, peak) = (row.string("consumer"), bytes(row.value("growth")), bytes(row.value("peak")));
     Ok(consumers.claim(format!("In the server's heap, {name} grew most: by {growth}, to {peak}.")))

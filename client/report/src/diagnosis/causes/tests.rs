@@ -71,7 +71,7 @@ fn trial(cause: &Cause, engine: &str, class: Class, lines: &[&str], status: Stat
         for marker in ["history.", "totals('", "deltas('", "changes('"] {
             for rest in query.sql.split(marker).skip(1) {
                 let table = rest.trim_start_matches('`').split(['`', '\'', ' ', '\n']).next().unwrap();
-                let is_optional = table == "memory_consumers";
+                let is_optional = ["memory_consumers", "table_definitions"].contains(&table);
                 assert!(is_optional || crate::TABLES.contains(&table), "add {table} to TABLES");
             }
         }
