@@ -8,7 +8,7 @@ use prost::Message;
 const PUBLISHER_FILES: [&str; 6] = ["access", "admin", "config", "data", "ingest", "sessions"];
 
 /// The files that the feature `full` adds.
-const OTHER_FILES: [&str; 7] = ["export", "founding", "history", "query", "replica", "upgrade", "watch"];
+const OTHER_FILES: [&str; 8] = ["collectors", "export", "founding", "history", "query", "replica", "upgrade", "watch"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // `cargo package` copies the files through the symbolic link `proto`, which a checkout on Windows may lack.

@@ -143,7 +143,10 @@ impl Upgrade {
             }
             self.verify_service().await?;
         }
+        let collector = ["sql", "-e", "CREATE COLLECTOR c ON TYPE agent EVERY '1m' AS 'SELECT 1 AS n'"];
+        fails_with(self.unum(Version::Old, &collector), "feature level 4")?;
         self.finalize_with_a_crash(seed).await?;
+        self.unum(Version::Old, &collector)?;
         self.verify_service().await?;
         self.verify_old_binary_is_fenced().await?;
         self.verify_service().await?;

@@ -74,7 +74,15 @@ async fn finalizing_adds_new_builtin_rules_without_restoring_edited_or_dropped_r
     let names: Vec<_> = added.iter().filter_map(|rule| rule.split('|').next()).collect();
     assert_eq!(
         names,
-        ["incident", "logins_failing", "redis_cluster_down", "rollout_stopped", "schema_drift", "writes_failing"]
+        [
+            "collector_failing",
+            "incident",
+            "logins_failing",
+            "redis_cluster_down",
+            "rollout_stopped",
+            "schema_drift",
+            "writes_failing"
+        ]
     );
     Ok(())
 }

@@ -4,25 +4,21 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
+use futures::StreamExt;
 use tokio::time::Instant;
 use unum_proto::model::NodeKey;
 use unum_proto::model::kill::{ACT_WITHIN, KillReport};
 pub use unum_proto::model::kill::{KillOutcome, SessionKill};
+use unum_proto::wire;
 
 use crate::Error;
-use crate::attempt::{Attempt, Time};
-use crate::reconnect::Reconnector;
+use crate::attempt::Time;
+use crate::follow::follow;
 use crate::retry::{self, Repeat};
-use crate::transport::{self, Endpoint, Endpoints, KillWatch};
+use crate::transport::{self, Endpoint, Endpoints};
 
 /// The maximum number of kill requests that one node handles concurrently.
 const CONCURRENT_MAX: usize = 4;
-
-/// The pause after a replica has rejected the stream, as version 0.1.0 does.
-const REJECTED_PAUSE: Duration = Duration::from_secs(10);
-
-type Watching = (Reconnector, Option<KillWatch>);
 
 pub(crate) struct KillServer {
     pub(crate) endpoints: Endpoints,
@@ -36,44 +32,9 @@ impl KillServer {
         pause_of_pushes: Duration,
         kill: impl Fn(SessionKill, Instant) -> Fut,
     ) {
-        let reconnector = Reconnector::new(self.endpoints.clone(), pause_of_pushes);
-        let requests = stream::unfold((reconnector, None), |state| self.next(state));
-        requests.for_each_concurrent(CONCURRENT_MAX, |request| self.handle(request, &kill)).await;
-    }
-
-    /// Waits for the next request, reconnecting as needed.
-    async fn next(&self, (mut reconnector, mut watch): Watching) -> Option<(SessionKill, Watching)> {
-        loop {
-            let (endpoint, opened) = match watch.take() {
-                Some(open) => (open.endpoint.clone(), Ok(open)),
-                None => {
-                    let endpoint = self.endpoints.current();
-                    let opened = KillWatch::open(&endpoint, &self.node, self.timeout).await;
-                    (endpoint, opened.inspect(|_| reconnector.opened()))
-                }
-            };
-            let failure = match opened {
-                Ok(mut open) => {
-                    let received = tokio::select! {
-                        received = open.next() => received,
-                        left = reconnector.until_left(&endpoint) => Err(left),
-                    };
-                    match received {
-                        Ok(request) => return Some((request, (reconnector, Some(open)))),
-                        Err(failure) => failure,
-                    }
-                }
-                Err(failure) => failure,
-            };
-            tracing::debug!(?failure, "kill request stream disconnected");
-            if matches!(failure, Attempt::Final(_)) {
-                // Do not fail over: a replica without the kill service still accepts pushes.
-                drop(endpoint);
-                reconnector.pause(REJECTED_PAUSE).await;
-            } else {
-                reconnector.fail_over(endpoint, &failure).await;
-            }
-        }
+        let requests =
+            follow::<wire::SessionKill>(self.endpoints.clone(), self.node.clone(), self.timeout, pause_of_pushes);
+        requests.for_each_concurrent(CONCURRENT_MAX, |request| self.handle(request.into(), &kill)).await;
     }
 
     async fn handle<Fut: Future<Output = KillOutcome>>(

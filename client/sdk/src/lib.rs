@@ -32,6 +32,7 @@ mod error;
 mod error_code;
 #[cfg(feature = "full")]
 pub mod export;
+mod follow;
 pub mod kill;
 #[cfg(feature = "full")]
 #[doc(hidden)]

@@ -127,6 +127,7 @@ impl CatalogChange {
 pub(crate) fn level_of(change: &Kind) -> FeatureLevel {
     match change {
         Kind::RecordEvent(_) | Kind::StartRollout(_) | Kind::StepRollout(_) => FeatureLevel::V3,
+        Kind::CreateCollector(_) | Kind::DropCollector(_) => FeatureLevel::V4,
         _ => FeatureLevel::V2,
     }
 }
@@ -247,6 +248,8 @@ impl Transition<'_> {
             Kind::Rules(change) => self.change_rules(change)?,
             Kind::StartRollout(start) => self.start_rollout(start)?,
             Kind::StepRollout(step) => self.step_rollout(step)?,
+            Kind::CreateCollector(create) => self.create_collector(create)?,
+            Kind::DropCollector(drop) => self.drop_collector(drop)?,
         }
         self.remember_change(change_key);
         Ok(Changed::Made)

@@ -13,6 +13,7 @@
 //! - [`config`] has node configuration changes and their progress.
 //! - [`rbac`] has users, roles and privileges.
 //! - [`views`] has view definitions, and [`kills`] has requests to kill database sessions.
+//! - [`collectors`] has the queries that agents run on their databases.
 //! - [`history`] has the index of samples, and [`rules`] has rules and their findings.
 //! - [`columnar`] has Arrow views of tables.
 //!
@@ -21,6 +22,7 @@
 mod addresses;
 mod apply;
 pub mod change;
+pub mod collectors;
 pub mod columnar;
 mod command;
 #[cfg(test)]
@@ -37,6 +39,7 @@ mod node;
 mod proposal;
 mod publisher;
 mod publisher_identity;
+pub mod pushed_rows;
 pub mod rbac;
 mod refusal;
 pub mod rules;

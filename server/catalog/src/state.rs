@@ -12,6 +12,7 @@ use unum_proto::stored::{Kill, Level, PublisherIdentity, Refusals, Rollout, Targ
 
 use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
+use crate::collectors::Collectors;
 use crate::columnar::chunks::Chunks;
 use crate::config::{Config, Setting, TypeValues};
 use crate::encoding::state_hash::{Hashed, Part};
@@ -68,6 +69,8 @@ pub struct State {
     pub(super) refusals: OrdMap<NodeKey, Arc<Hashed<Refusals>>>,
     /// From level 2 on, the views by name.
     pub(super) views: OrdMap<TableName, Arc<Hashed<View>>>,
+    /// From level 4 on, the current and the dropped collectors by name.
+    pub(super) collectors: Collectors,
     /// From level 2 on, the latest kill requests by the revision that created them.
     pub(super) kills: OrdMap<u64, Arc<Hashed<Kill>>>,
     /// From level 3 on, the guarded rollouts by change ID.

@@ -15,7 +15,7 @@ use crate::pieces::{joined, pieces};
 use crate::served::{self, CLUSTER};
 
 /// The gRPC methods to fuzz. The number at the start of an input selects one.
-const METHODS: [&str; 31] = [
+const METHODS: [&str; 32] = [
     "Query/Execute",
     "Ingest/Publish",
     "Ingest/Register",
@@ -47,6 +47,7 @@ const METHODS: [&str; 31] = [
     "Replica/Received",
     "Sessions/WatchKills",
     "Sessions/ReportKill",
+    "Collectors/Watch",
 ];
 
 /// Timeout for the first response, since some calls block indefinitely.
@@ -172,6 +173,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             ],
         ),
         call("Config/Report", vec![wire::ConfigReportRequest { node: node(), reports: vec![report] }.encode_to_vec()]),
+        call("Collectors/Watch", vec![wire::WatchCollectorsRequest { node: node() }.encode_to_vec()]),
         call("Sessions/WatchKills", vec![wire::WatchKillsRequest { node: node() }.encode_to_vec()]),
         call(
             "Sessions/ReportKill",

@@ -130,6 +130,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "SELECT * FROM information_schema.columns WHERE table_name = 'cluster_load'",
         "CREATE OR REPLACE ALGORITHM = MERGE VIEW v (a, `B`) AS SELECT text, 'it''s' FROM cluster_load ORDER BY 1",
         "CREATE OR REPLACE RULE r SEVERITY WARNING FOR '5m' HINT 'it''s' AS SELECT node_type, node_id, text AS item, number AS value, 1 AS reference FROM cluster_load",
+        "CREATE OR REPLACE COLLECTOR c ON NODE 'tikv/a' DATABASE d PRIMARY ONLY EVERY 10s TIMEOUT '1s' AS 'SELECT ''a'' AS a' WAIT '5s'",
         "ALTER RULE `r` DISABLE",
         "DROP VIEW IF EXISTS v, unum.w",
         "KILL TIDB QUERY 75 ON NODE 'tikv/a' CHANGE KEY 'k'",

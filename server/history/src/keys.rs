@@ -9,6 +9,7 @@ pub fn key_of(table: &str) -> Option<&'static [&'static str]> {
         "metrics" => &["name", "labels"],
         "hardware" | "load" => &["device_type", "device_name", "name"],
         "systeminfo" => &["system_type", "system_name", "name"],
+        "collector_runs" => &["collector"],
         "sources" => &["source"],
         "replication" => &["role", "channel", "peer"],
         "database_sizes" => &["schema_name"],

@@ -25,6 +25,7 @@ const INLINE_WAKES_MAX: usize = 2048;
 pub(crate) enum Topic {
     Settings,
     Kills,
+    Collectors,
 }
 
 /// A stream's topic, node type, node ID and serial number. The ID is `None` only in the lower bound of a type's range.
@@ -58,6 +59,12 @@ impl Group {
     #[doc(hidden)]
     pub fn kill_updates(&self, node: &NodeKey) -> NodeUpdates {
         self.newest.streams().subscribe(Topic::Kills, node)
+    }
+
+    /// Signals changes to any collector. Subscribe before reading the state.
+    #[doc(hidden)]
+    pub fn collector_updates(&self, node: &NodeKey) -> NodeUpdates {
+        self.newest.streams().subscribe(Topic::Collectors, node)
     }
 }
 
@@ -95,9 +102,12 @@ impl NodeStreams {
 
     /// Wakes the streams of the affected nodes. Publish the state first.
     pub(crate) async fn wake(&self, affected: Affected) -> io::Result<()> {
-        let of_types = if affected.types.is_empty() { 0 } else { self.len() };
+        let of_types = if affected.types.is_empty() && !affected.collectors { 0 } else { self.len() };
         let wakes = of_types + affected.settings.len() + affected.kills.len();
         self.run(wakes, move |streams| {
+            if affected.collectors {
+                streams.wake_topics(|topic| topic == Topic::Collectors);
+            }
             for node_type in &affected.types {
                 streams.wake_from(&(Topic::Settings, node_type.clone(), None, 0), |key| key.1 == *node_type);
             }
@@ -112,11 +122,19 @@ impl NodeStreams {
     }
 
     pub(crate) async fn wake_all(&self) -> io::Result<()> {
-        self.run(self.len(), |streams| {
-            let all: Vec<Arc<Notify>> = streams.0.streams.lock().values().cloned().collect();
-            all.iter().for_each(|stream| stream.notify_one());
-        })
-        .await
+        self.run(self.len(), |streams| streams.wake_topics(|_| true)).await
+    }
+
+    fn wake_topics(&self, is_meant: fn(Topic) -> bool) {
+        let found: Vec<Arc<Notify>> = self
+            .0
+            .streams
+            .lock()
+            .iter()
+            .filter(|(key, _)| is_meant(key.0))
+            .map(|(_, stream)| Arc::clone(stream))
+            .collect();
+        found.iter().for_each(|stream| stream.notify_one());
     }
 
     fn len(&self) -> usize {

@@ -30,7 +30,6 @@ pub mod maintenance;
 pub mod mutation;
 pub mod node_config;
 mod proposal;
-mod pushed_rows;
 pub mod query;
 pub mod query_registry;
 pub(crate) mod rollout;

@@ -1,6 +1,7 @@
 //! Database sources against current servers, with only the documented grants. Expected values come from the servers.
 
 mod budget;
+mod collectors;
 mod default_tls;
 mod definitions;
 mod failover;

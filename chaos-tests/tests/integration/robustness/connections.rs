@@ -280,6 +280,7 @@ async fn send_malformed_messages(cluster: &Cluster, shown: Option<Certificates>)
         "/unum.v1.Admin/Change",
         "/unum.v1.Config/Watch",
         "/unum.v1.Config/Report",
+        "/unum.v1.Collectors/Watch",
         "/unum.v1.Sessions/WatchKills",
         "/unum.v1.Sessions/ReportKill",
     ] {

@@ -26,6 +26,7 @@ const AGENT_METHODS: &[&str] = &[
     "Access/LogIn",
     "Access/Renew",
     "Admin/Status",
+    "Collectors/Watch",
     "Config/Report",
     "Config/Watch",
     "Ingest/Publish",

@@ -274,6 +274,15 @@ impl NodeSpec {
                         .into(),
                 ));
             }
+            let runs_collectors = |entry: &SourceEntry| entry.options.collector.is_some();
+            if runs_collectors(entry)
+                && (!matches!(spec.kind, Kind::Mysql | Kind::Postgres)
+                    || self.sources[..number].iter().any(runs_collectors))
+            {
+                return Err(to_error(
+                    "only one mysql or postgres source of a node can have collector; remove it".into(),
+                ));
+            }
             // Sources share the `config` table. Every other table belongs to one source.
             let own = wanted.names().iter().map(|table| (*table).to_owned()).chain(spec.table.clone());
             if spec.table.as_deref() == Some("config") {
@@ -396,6 +405,7 @@ mod tests {
             source("password = hush"),
             source("password: hush"),
             source("password = { hush = 'hush' }"),
+            source("collector = { user = 'c', password = 'hush' }"),
             "source = [{ kind = 'mysql', password = 'hush' }]".to_owned(),
         ] {
             let why = parse(&rest).unwrap_err();
@@ -420,6 +430,7 @@ mod tests {
             ("kind = 'mysql'\nallow_kill = true\nallow_kil = true", "line 7: unknown field `allow_kil`"),
             ("kind = 'prof'", "line 5: unknown variant `prof`"),
             ("kind = 'pprof'\ntables = ['metrics']", "pprof has no table metrics"),
+            ("kind = 'redis'\ncollector = { user = 'c' }", "only one mysql or postgres source"),
             ("kind = 'redis'\nplans = true", "plans require"),
             ("kind = 'mysql'\ntables = ['statement_plans']", "plans require"),
             ("kind = 'prometheus'\nerror_log = 'a.log'", "reads no log"),

@@ -125,12 +125,13 @@ impl FeedUpdate {
     }
 
     fn merge(&mut self, later: Self) {
-        let Self { tables, failed, unchanged, unread, outages, version } = later;
+        let Self { tables, failed, unchanged, withdrawn, unread, outages, version } = later;
         let is_replaced = |old: &TableSnapshot| tables.iter().any(|new| new.schema.name == old.schema.name);
         self.tables.retain(|old| !is_replaced(old));
         self.tables.extend(tables);
         self.failed.extend(failed);
         self.unchanged.extend(unchanged);
+        self.withdrawn.extend(withdrawn);
         self.outages.extend(outages);
         self.unread = unread.or(self.unread.take());
         self.version = version.or(self.version.take());

@@ -2,10 +2,11 @@
 //!
 //! `supervisor` runs the nodes declared in `agent.toml` (`manifest`). Each node holds a `lease` on its name and has a
 //! `push_loop` that publishes the tables its feeds collect (`host`, `source`, `command_table`). `config`, `config_file`
-//! and `settings` apply `SET CONFIG` changes, and `kill` handles `KILL … ON NODE`.
+//! and `settings` apply `SET CONFIG` changes, `kill` handles `KILL … ON NODE`, and `collectors` runs users' queries.
 
 pub mod check;
 mod cluster;
+mod collectors;
 pub mod command_table;
 pub mod config;
 mod config_file;

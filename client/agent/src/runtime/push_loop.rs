@@ -187,7 +187,8 @@ impl Node {
     /// Pushes once and returns whether the push was acknowledged. Retryable errors are logged and left for the feed to
     /// retry; others are returned.
     async fn push(&mut self, news: FeedUpdate) -> Result<bool, Error> {
-        let FeedUpdate { mut tables, failed, unchanged, unread, outages, version } = news;
+        let FeedUpdate { mut tables, failed, unchanged, withdrawn, unread, outages, version } = news;
+        self.refused.tables.retain(|table, _| !withdrawn.contains(table));
         self.refused.outages.extend(outages);
         if let Some(version) = version {
             self.publisher.set_version(version);

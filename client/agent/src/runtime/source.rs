@@ -162,7 +162,9 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         state.unavailable = source.context.unavailable_data();
         if state.failures == 0 {
             let gaps: Vec<_> = state.problems.iter().chain(&state.unavailable).collect();
-            state.capabilities = Some(capability::column(source.spec.kind, source.allow_kill, &source.wanted, &gaps));
+            let allow_collectors = source.context.options().collector.is_some();
+            state.capabilities =
+                Some(capability::column(source.spec.kind, source.allow_kill, allow_collectors, &source.wanted, &gaps));
         }
         state.costs = source.budget.rows(&source.name);
         shared.set_state(source.number, state.clone()).await;

@@ -100,6 +100,7 @@ const EXTRA_KEYS: &[&str] = &[
     "cost_budget",
     "redact_logs",
     "journal_unit",
+    "collector",
 ];
 
 impl<'de, A: MapAccess<'de>> Filter<A> {
@@ -128,6 +129,7 @@ impl<'de, A: MapAccess<'de>> Filter<A> {
                 self.options.cost_budget = Some(percent);
             }
             "redact_logs" => self.options.redact_logs = self.map.next_value()?,
+            "collector" => self.options.collector = self.map.next_value()?,
             "journal_unit" => self.options.journal_unit = self.map.next_value()?,
             _ => return Err(serde::de::Error::unknown_field(key, EXTRA_KEYS)),
         }

@@ -24,7 +24,7 @@ use super::poll::Numbered;
 use super::push_loop::{Node, ttl_of};
 use super::settings::{self, Settings};
 use super::source_state::Shared;
-use super::{host, kill, node_info, source, warnings};
+use super::{collectors, host, kill, node_info, source, warnings};
 use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher, state_answers};
 use crate::sources::ProcessWatch;
@@ -252,6 +252,7 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Refresh
         settings::start(&mut node, of, common).map_err(Error::Refused)?;
     }
     kill::start(&mut node, spec, &common.program).map_err(Error::Refused)?;
+    collectors::start(&mut node, sources);
     let (others, clusters) = mpsc::channel(1);
     for source in sources {
         node.feed(source::feed(source.clone(), shared.clone(), feeder.clone(), others.clone()));

@@ -5,7 +5,7 @@ use std::time::Instant;
 use unum_sdk::TableSnapshot;
 
 /// The result of one collection by a feed.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct FeedUpdate {
     /// Tables to push.
     pub tables: Vec<TableSnapshot>,
@@ -14,6 +14,8 @@ pub struct FeedUpdate {
     /// Tables that have not changed since the last push. One is pushed again only if it was rejected or unreadable, or
     /// if it is `config` and the feature level has risen.
     pub unchanged: Vec<TableSnapshot>,
+    /// Tables that the feed no longer publishes. Their rejections are forgotten.
+    pub withdrawn: Vec<String>,
     /// Errors from reading the host. `None` if this feed does not read it.
     pub unread: Option<Vec<String>>,
     /// Pairs of a source's index and all of its current outages.

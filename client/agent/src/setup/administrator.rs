@@ -18,11 +18,11 @@ use unum_sdk::Error;
 
 use super::add::AddArgs;
 use super::capability::Capability;
-use super::remedies;
 use super::service::Service;
 use super::system_login::SystemLogin;
 use super::system_user::SystemUser;
 use super::target::{REDIS_DEFAULT_USER, Target};
+use super::{collectors, remedies};
 use crate::runtime::check::{Print, SCRIPT_TIMEOUT, within};
 use crate::sources::context::Options;
 use crate::sources::grants::Accounts;
@@ -31,7 +31,7 @@ use crate::sources::{Kind, SourceError, SourceSpec, Tls, accounts};
 /// The variable that holds the administrator's password.
 pub const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
 
-/// One command needs at most six requests. The limit prevents guessing the password with [`Request::Describe`].
+/// One command needs at most seven requests. The limit prevents guessing the password with [`Request::Describe`].
 const REQUESTS_MAX: usize = 8;
 
 const MESSAGE_BYTES_MAX: u64 = 1 << 20;
@@ -56,7 +56,7 @@ pub(super) fn login(target: &Target, spec: &SourceSpec, user: &str, password: Op
     Some(SourceSpec { url: Some(target.url(user, password)), password: None, ..spec.clone() })
 }
 
-/// A step for the administrator. The account is always the monitoring account.
+/// A step for the administrator. Unless stated otherwise, the account is the monitoring account.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
     /// Returns [`PasswordFacts`], given the account's password.
@@ -65,6 +65,8 @@ pub(super) enum Request {
     Exists(Access),
     /// Creates the account with this password.
     Create(Access, String),
+    /// Creates the collectors' account with this password, unless it exists. Returns whether it did.
+    CreateForCollectors(Access, String),
     /// Grants the privileges that the account lacks.
     Grant { access: Access, password: Option<String>, exclude_databases: Vec<String>, allow_kill: bool },
     /// Asks the user for the account's password, and returns it.
@@ -130,7 +132,8 @@ impl Administrator {
     pub async fn of(args: &AddArgs, program: &Program, prompt: Prompt, note: Print) -> Result<Option<Self>, Error> {
         let Some(name) = args.admin.clone() else { return Ok(None) };
         let target = Target::resolve(&args.url, true).await?;
-        let administrator = Self::new(name, (target, Origin::Caller), Vec::new(), program, (prompt, note))?;
+        let capabilities = Vec::from_iter(args.allow_collectors.then_some(Capability::Collectors));
+        let administrator = Self::new(name, (target, Origin::Caller), capabilities, program, (prompt, note))?;
         Ok(Some(Self { tls_ca: args.tls_ca.clone(), may_configure: args.configure, ..administrator }))
     }
 
@@ -187,18 +190,15 @@ impl Administrator {
                 let admin = self.own_login(&access)?;
                 Value::Bool(self.call(access.timeout, admin.exists(user)).await?)
             }
-            Request::Create(access, password) => {
-                let admin = self.own_login(&access)?;
-                // Redis would add the password to an existing account.
-                if self.call(access.timeout, admin.exists(user)).await? {
-                    return Err("the account already exists; repeat the command".into());
-                }
-                let create = match self.system_login.is_some() && self.target.loopback_port().is_some() {
-                    true => admin.create_for_loopback(user, &password),
-                    false => admin.create(user, &password),
-                };
-                self.call(access.timeout, create).await?;
-                Value::Null
+            Request::Create(access, password) => match self.create(user, &password, &access).await? {
+                true => Value::Null,
+                false => return Err("the account already exists; repeat the command".into()),
+            },
+            Request::CreateForCollectors(..) if !self.capabilities.contains(&Capability::Collectors) => {
+                return Err("the command does not allow collectors".into());
+            }
+            Request::CreateForCollectors(access, password) => {
+                Value::Bool(self.create(&collectors::user_of(&self.target), &password, &access).await?)
             }
             Request::Grant { access, password, exclude_databases, allow_kill } => {
                 let options = Options { exclude_databases, ..Options::default() };
@@ -225,6 +225,20 @@ impl Administrator {
                 _ => Value::Null,
             },
         })
+    }
+
+    /// Creates an account, unless it exists. Returns whether it did.
+    async fn create(&self, user: &str, password: &str, access: &Access) -> Result<bool, SourceError> {
+        let admin = self.own_login(access)?;
+        // Redis would add the password to an existing account.
+        if self.call(access.timeout, admin.exists(user)).await? {
+            return Ok(false);
+        }
+        let create = match self.system_login.is_some() && self.target.loopback_port().is_some() {
+            true => admin.create_for_loopback(user, password),
+            false => admin.create(user, password),
+        };
+        self.call(access.timeout, create).await.map(|()| true)
     }
 
     /// Makes a call of [`Self::own_login`].

@@ -13,9 +13,9 @@ use super::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator
 use super::advice::advise;
 use super::capability::Capability;
 use super::edit::{AgentFile, name};
-use super::remedies;
 use super::source_edit::{Change, changed};
 use super::target::Target;
+use super::{collectors, remedies};
 use crate::runtime::check::{self, Print, SCRIPT_TIMEOUT, within};
 use crate::runtime::manifest::NodeSpec;
 use crate::sources::grants::{Script, native_client};
@@ -153,7 +153,7 @@ impl AllowArgs {
 
     /// The tables that the capabilities need.
     fn tables(&self, kind: Kind) -> Vec<&'static str> {
-        let mut tables: Vec<_> = self.capabilities.iter().map(|capability| capability.table()).collect();
+        let mut tables: Vec<_> = self.capabilities.iter().filter_map(|capability| capability.table()).collect();
         // PostgreSQL writes plans to its log.
         tables.extend((kind == Kind::Postgres && self.capabilities.contains(&Capability::Plans)).then_some(LOG.name));
         tables.sort_unstable();
@@ -168,6 +168,9 @@ impl AllowArgs {
         let wants = |capability| self.capabilities.contains(&capability);
         if wants(Capability::Plans) && source.spec.kind == Kind::Redis {
             return Err(Error::Refused("Redis has no execution plans; omit plans".into()));
+        }
+        if wants(Capability::Collectors) {
+            collectors::check_kind(source.spec.kind)?;
         }
         if (self.error_log.is_some() || self.journal_unit.is_some()) && !tables.contains(&LOG.name) {
             return Err(Error::Refused("--error-log and --journal-unit need the capability logs; add it".into()));
@@ -215,10 +218,12 @@ pub async fn allow(
         file.check_edit(edit)?;
     }
     // The edit makes the agent reconnect, so grant first: some privileges apply only to new connections.
-    let (script, has_granted) = grant(args, &database, program, root_process, terminal).await?;
+    let needs_account = args.capabilities.contains(&Capability::Collectors)
+        && database.node.sources[database.number].options.collector.is_none();
+    let (script, has_granted, admin) = grant(args, (&database, needs_account), program, root_process, terminal).await?;
     if !changes.is_empty() {
         file.edit(edit)?;
-    } else if !has_granted && script.statements.is_empty() {
+    } else if !has_granted && !needs_account && script.statements.is_empty() {
         note(&format!("Nothing was changed: {node} already has the options and privileges."))?;
     }
     for change in &changes {
@@ -236,18 +241,21 @@ pub async fn allow(
     // The script and its notes cover the privileges for `SET CONFIG`.
     gaps.retain(|gap| tables.contains(&gap.table) && gap.code != DiagnosticCode::ReadOnlyAccount);
     advise(&script, &gaps, kind, args.admin.as_deref(), (note, print))?;
-    Ok(has_granted || !changes.is_empty())
+    if needs_account {
+        collectors::allow(file, (&edited.node, edited.number), admin.as_ref(), note).await?;
+    }
+    Ok(has_granted || needs_account || !changes.is_empty())
 }
 
-/// Grants the missing privileges if there is an administrator. Returns those that are still missing, and whether any
-/// were granted.
-async fn grant(
+/// Grants the missing privileges if there is an administrator. Returns those that are still missing, whether any were
+/// granted, and the administrator if one was needed.
+async fn grant<'a>(
     args: &AllowArgs,
-    database: &Database,
+    (database, needs_account): (&Database, bool),
     program: &Program,
-    root_process: Option<&UnixStream>,
+    root_process: Option<&'a UnixStream>,
     terminal: &Terminal,
-) -> Result<(Script, bool), Error> {
+) -> Result<(Script, bool, Option<Admin<'a>>), Error> {
     let source = &database.node.sources[database.number];
     let account = accounts(&source.spec, &source.options, program).map_err(Error::Refused)?;
     let missing = async || match within(SCRIPT_TIMEOUT, account.missing(&args.capabilities)).await {
@@ -255,8 +263,8 @@ async fn grant(
         Err(why) => Err(database.failure(why).await),
     };
     let before = missing().await?;
-    let Some(admin_name) = args.admin.as_deref().filter(|_| before.has_work_for_admin()) else {
-        return Ok((before, false));
+    let Some(admin_name) = args.admin.as_deref().filter(|_| needs_account || before.has_work_for_admin()) else {
+        return Ok((before, false, None));
     };
     let (target, inline_password) = database.target()?;
     let admin = match root_process {
@@ -284,7 +292,7 @@ async fn grant(
     }
     let after = missing().await?;
     let has_granted = after.statements != before.statements;
-    Ok((after, has_granted))
+    Ok((after, has_granted, Some(admin)))
 }
 
 /// Reads the database once, and returns its missing and its unavailable data.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use clap::ValueEnum;
 use unum_proto::schemas::evidence::{LOG, PLANS};
-use unum_proto::schemas::processlist;
+use unum_proto::schemas::{collectors, processlist};
 use unum_sdk::{DiagnosticCode, Value};
 
 use crate::sources::grants::native_client;
@@ -21,16 +21,19 @@ pub(crate) enum Capability {
     Plans,
     /// Read the server's log.
     Logs,
+    /// CREATE COLLECTOR may run queries, under a separate account that starts without privileges.
+    Collectors,
 }
 
 impl Capability {
     /// The table that a source must publish for this capability.
-    pub(super) fn table(self) -> &'static str {
+    pub(super) fn table(self) -> Option<&'static str> {
         match self {
-            Self::Kill => processlist::TABLE.name,
-            Self::Config => "config",
-            Self::Plans => PLANS.name,
-            Self::Logs => LOG.name,
+            Self::Kill => Some(processlist::TABLE.name),
+            Self::Config => Some("config"),
+            Self::Plans => Some(PLANS.name),
+            Self::Logs => Some(LOG.name),
+            Self::Collectors => None,
         }
     }
 }
@@ -42,6 +45,7 @@ impl fmt::Display for Capability {
             Self::Config => "config",
             Self::Plans => "plans",
             Self::Logs => "logs",
+            Self::Collectors => collectors::CAPABILITY,
         })
     }
 }
@@ -49,13 +53,20 @@ impl fmt::Display for Capability {
 /// The value of `sources.capabilities` for a source that has been read. NULL unless the source is a database.
 ///
 /// `gaps` are its missing and its unavailable data. `wanted` has `statement_plans` only with `plans = true`.
-pub(crate) fn column(kind: Kind, allow_kill: bool, wanted: &TableSelection, gaps: &[&Missing]) -> Value {
+pub(crate) fn column(
+    kind: Kind,
+    allow_kill: bool,
+    allow_collectors: bool,
+    wanted: &TableSelection,
+    gaps: &[&Missing],
+) -> Value {
     if native_client(kind).is_none() {
         return Value::Null;
     }
     let is_allowed = |capability: &&Capability| match capability {
-        _ if !wanted.has(capability.table()) => false,
+        _ if capability.table().is_some_and(|table| !wanted.has(table)) => false,
         Capability::Kill => allow_kill,
+        Capability::Collectors => allow_collectors,
         Capability::Config => {
             !gaps.iter().any(|gap| gap.code == DiagnosticCode::ReadOnlyAccount && gap.exceptions.is_empty())
         }
@@ -77,9 +88,12 @@ mod tests {
         let read_only = Missing::new("config", "denied", "").with_code(DiagnosticCode::ReadOnlyAccount);
         let some_settings = Missing { exceptions: "work_mem".into(), ..read_only.clone() };
         let no_log = Missing::new(LOG.name, "unreadable", "");
-        assert_eq!(column(Kind::Postgres, true, &all, &[&some_settings]), Value::from("kill, config, plans, logs"));
-        assert_eq!(column(Kind::Postgres, false, &all, &[&read_only, &no_log]), Value::from("plans"));
-        assert_eq!(column(Kind::Postgres, false, &status, &[]), Value::from(""));
-        assert_eq!(column(Kind::Command, false, &status, &[]), Value::Null);
+        assert_eq!(
+            column(Kind::Postgres, true, false, &all, &[&some_settings]),
+            Value::from("kill, config, plans, logs")
+        );
+        assert_eq!(column(Kind::Postgres, false, true, &all, &[&read_only, &no_log]), Value::from("plans, collectors"));
+        assert_eq!(column(Kind::Postgres, false, false, &status, &[]), Value::from(""));
+        assert_eq!(column(Kind::Command, false, false, &status, &[]), Value::Null);
     }
 }

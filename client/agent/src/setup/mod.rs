@@ -5,6 +5,7 @@ mod administrator;
 mod advice;
 mod allow;
 pub(crate) mod capability;
+mod collectors;
 mod detect;
 mod edit;
 pub(crate) mod remedies;

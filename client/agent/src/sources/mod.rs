@@ -11,6 +11,7 @@
 //! module does not push.
 
 pub(crate) mod budget;
+pub(crate) mod collector;
 mod config;
 pub(crate) mod context;
 mod definitions;

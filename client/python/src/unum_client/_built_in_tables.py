@@ -6,6 +6,7 @@ _NAMES = {
     "audit_log",
     "catalog_usage",
     "client_errors",
+    "collector_runs",
     "columns",
     "config",
     "config_change_nodes",

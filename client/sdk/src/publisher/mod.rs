@@ -202,6 +202,18 @@ impl Publisher {
         server.run(self.backoff.limit(), kill)
     }
 
+    /// The node's collectors, again after each change or failover.
+    #[cfg(feature = "full")]
+    #[doc(hidden)]
+    pub fn collectors(&self) -> futures::stream::BoxStream<'static, unum_proto::wire::CollectorSet> {
+        Box::pin(crate::follow::follow(
+            self.endpoints.clone(),
+            self.node.key.clone(),
+            self.timeout,
+            self.backoff.limit(),
+        ))
+    }
+
     /// Sets the tables that this publisher cannot provide, with the reasons. Each later [`Publisher::push`] reports
     /// them in `cluster_agents`, except for tables that the push itself contains.
     pub fn leave_out(&mut self, tables: Vec<TableRefusal>) {

@@ -23,6 +23,7 @@ mod login;
 mod lookups;
 #[cfg(feature = "full")]
 mod maintenance;
+mod node_stream;
 mod option_names;
 mod publish;
 #[cfg(feature = "full")]
@@ -48,10 +49,11 @@ pub(crate) use dialer::Dialer;
 pub(crate) use endpoints::{Endpoint, Endpoints};
 #[cfg(feature = "full")]
 pub(crate) use export::{ExportStream, export_block, list_blocks};
-pub(crate) use kill::{KillWatch, report_kill};
+pub(crate) use kill::report_kill;
 pub(crate) use login::LogIn;
 #[cfg(feature = "full")]
 pub(crate) use maintenance::{backup, finalize_upgrade, init, upgrade_status};
+pub(crate) use node_stream::{NodeMessage, NodeStream};
 pub use option_names::OptionNames;
 pub(crate) use publish::{PublishStream, register, release};
 #[cfg(feature = "full")]

@@ -90,7 +90,7 @@ fn take_environment(pid: &str, directory: &OsStr, state_dir: &Path, inherit: Inh
     }
     // These would act as the command's arguments.
     let withheld: &[&str] = match inherit {
-        Inherit::Known => &["UNUM_ENROLL", "UNUM_DB_PASSWORD"],
+        Inherit::Known => &["UNUM_ENROLL", "UNUM_DB_PASSWORD", "UNUM_COLLECTOR_PASSWORD"],
         Inherit::AllButAdmin => &["UNUM_ENROLL"],
     };
     let environ = match std::fs::read(format!("/proc/{pid}/environ")) {

@@ -1,7 +1,8 @@
 //! `unum upgrade`: the status of a rolling upgrade, and its final step.
 
 use clap::Subcommand;
-use unum_proto::schemas::current::{SOURCE_COSTS, SOURCE_PROBLEMS};
+use unum_proto::schemas::collectors::RUNS;
+use unum_proto::schemas::current::{MEMORY_CONSUMERS, SOURCE_COSTS, SOURCE_PROBLEMS, TABLE_DEFINITIONS};
 use unum_proto::schemas::evidence::{RESTRICTED, TOPOLOGY};
 use unum_sdk::{Client, Error, FeatureLevel, MemberVersion, UpgradeStatus};
 
@@ -58,8 +59,9 @@ async fn warn_of_claimed_names(client: &Client, current: FeatureLevel) {
          OR (table_name = '{topology}' AND column_name NOT IN ('{built_in}')) \
          UNION SELECT CONCAT('node type ', node_type) FROM unum.nodes WHERE node_type = 'unum-host' ORDER BY 1"
     );
-    let of_level_4 =
-        format!("{tables} WHERE table_name IN ('{}', '{}') ORDER BY 1", SOURCE_COSTS.name, SOURCE_PROBLEMS.name);
+    let added = [RUNS.name, SOURCE_COSTS.name, SOURCE_PROBLEMS.name, MEMORY_CONSUMERS.name, TABLE_DEFINITIONS.name]
+        .join("', '");
+    let of_level_4 = format!("{tables} WHERE table_name IN ('{added}') ORDER BY 1");
     let queries = [(FeatureLevel::V3, of_level_3), (FeatureLevel::V4, of_level_4)];
     for (level, sql) in queries.into_iter().filter(|(level, _)| current < *level) {
         match claimed_names(client, &sql).await {

@@ -97,7 +97,7 @@ pub const SOURCES: PublishedTable = extended!(
         ("unavailable", Text, "Optional data that this server or configuration does not provide, and how to enable it"),
         ("login_error", Text, "Why the last new connection failed, although the agent's open one works"),
         ("login_failing_since", Timestamp, "Time since which new connections have failed (agent clock)"),
-        ("capabilities", Text, "Which of kill, config, plans and logs the agent allows; NULL if unknown"),
+        ("capabilities", Text, "Which of kill, config, plans, logs and collectors the agent allows; NULL if unknown"),
     ]
 );
 
@@ -211,6 +211,7 @@ pub const ALL: &[PublishedTable] = &[
     SOURCES,
     SOURCE_PROBLEMS,
     SOURCE_COSTS,
+    super::collectors::RUNS,
     super::processlist::TABLE,
     super::slow_query::TABLE,
     STATEMENTS_SUMMARY,

@@ -4,6 +4,8 @@
 //! column name ends in `latency` or the table comes from TiDB.
 
 mod built_in;
+#[doc(hidden)]
+pub mod collectors;
 pub mod current;
 #[cfg(feature = "full")]
 #[doc(hidden)]

@@ -14,12 +14,14 @@ pub struct Affected {
     pub types: BTreeSet<NodeName>,
     /// The nodes whose kill requests changed.
     pub kills: Vec<NodeKey>,
+    /// Whether a collector changed.
+    pub collectors: bool,
 }
 
 impl Affected {
     /// Whether no node is affected.
     pub fn is_empty(&self) -> bool {
-        self.settings.is_empty() && self.types.is_empty() && self.kills.is_empty()
+        self.settings.is_empty() && self.types.is_empty() && self.kills.is_empty() && !self.collectors
     }
 
     pub(crate) fn add_settings_of(&mut self, node: &NodeKey) {

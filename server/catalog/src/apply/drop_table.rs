@@ -22,7 +22,7 @@ impl Transition<'_> {
     }
 
     /// Deletes any table with its schema and rows. Returns whether it existed.
-    pub(super) fn remove_table(&mut self, name: &TableName) -> bool {
+    pub(crate) fn remove_table(&mut self, name: &TableName) -> bool {
         let Some(table) = self.state.tables.remove(name) else { return false };
         self.put_unused(name, Unused::default());
         table.snapshots.values().for_each(|snapshot| self.state.replaced(Some(snapshot.part()), None));

@@ -262,6 +262,9 @@ impl State {
         at_us: i64,
     ) -> Result<Option<KnownSchema>, Refusal> {
         let name = &pushed.schema.name;
+        if self.conflicts_with_collector(node, &pushed.schema) {
+            return Err(refusal(name, RefusalCode::CollectorConflict, &[]));
+        }
         if let Some(why) = self.misplaced(node, epoch, pushed) {
             return Err(why);
         }

@@ -368,6 +368,9 @@ impl Command {
             Self::StoredChange { change: ChangeKind::StartRollout(_) | ChangeKind::StepRollout(_), .. } => {
                 current.require(FeatureLevel::V3, "ROLLOUT")
             }
+            Self::StoredChange { change: ChangeKind::CreateCollector(_) | ChangeKind::DropCollector(_), .. } => {
+                current.require(FeatureLevel::V4, crate::collectors::FEATURE)
+            }
             Self::DetailedReports { details, .. } => {
                 current.require(crate::config::level_of_reports(details), "detailed configuration reports")
             }

@@ -4,6 +4,7 @@
 //! regenerate the fixture. See `docs/design/compatibility.md`.
 
 mod access;
+mod collectors;
 mod config;
 mod confirmations;
 mod deltas;
@@ -77,6 +78,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         in_memory::WORKLOADS,
         transactions::WORKLOADS,
         confirmations::WORKLOADS,
+        collectors::WORKLOADS,
     ]
     .concat()
 }

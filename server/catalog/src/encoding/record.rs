@@ -9,12 +9,12 @@ use std::borrow::Cow;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, NodeDescription, NodeKey, PackedRows, TableName, UserName, Who};
-use unum_proto::stored::{Kill, Level, PublisherIdentity, Refusals, Rollout, TargetDetails, View};
+use unum_proto::stored::{Collector, Kill, Level, PublisherIdentity, Refusals, Rollout, TargetDetails, View};
 
 use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
 use crate::encoding::record_kind::{
-    ACCOUNT, CHANGE_KEY, CONFIG, HISTORY, KILL, LEVEL, NODE, PIECE, PUBLISHER, PUBLISHER_IDENTITY, REFUSALS, REVOKED,
-    ROLLOUT, RULES, SCHEMA, SNAPSHOT, TARGET_DETAILS, TOKEN, UNFINISHED, UNUSED, VIEW,
+    ACCOUNT, CHANGE_KEY, COLLECTOR, CONFIG, HISTORY, KILL, LEVEL, NODE, PIECE, PUBLISHER, PUBLISHER_IDENTITY, REFUSALS,
+    REVOKED, ROLLOUT, RULES, SCHEMA, SNAPSHOT, TARGET_DETAILS, TOKEN, UNFINISHED, UNUSED, VIEW,
 };
 use crate::encoding::state_hash::Hashed;
 use crate::history::{HistoryKey, HistoryRecord};
@@ -80,6 +80,8 @@ pub enum RecordKey {
     Rollout(u64),
     /// The identity that pushes under a node's lease.
     PublisherIdentity(NodeKey),
+    /// A current or dropped collector.
+    Collector(String),
 }
 
 /// An owned record value.
@@ -123,6 +125,8 @@ pub enum Record {
     Rollout(Rollout),
     /// See [`RecordKey::PublisherIdentity`].
     PublisherIdentity(PublisherIdentity),
+    /// See [`RecordKey::Collector`].
+    Collector(Collector),
     /// See [`RecordKey::History`].
     History(HistoryRecord),
     /// See [`RecordKey::Rules`].
@@ -170,6 +174,8 @@ pub enum RecordRef<'a> {
     Rollout(&'a Rollout),
     /// See [`RecordKey::PublisherIdentity`].
     PublisherIdentity(&'a PublisherIdentity),
+    /// See [`RecordKey::Collector`].
+    Collector(&'a Collector),
     /// See [`RecordKey::History`].
     History(HistoryRecord),
     /// See [`RecordKey::Rules`].
@@ -305,6 +311,12 @@ impl Hashed<Refusals> {
     }
 }
 
+impl Hashed<Collector> {
+    pub(crate) fn collector(name: &str, value: Collector) -> Self {
+        Self::message(COLLECTOR, name, value)
+    }
+}
+
 impl Hashed<View> {
     pub fn view(name: &TableName, value: View) -> Self {
         Self::message(VIEW, name, value)
@@ -348,6 +360,7 @@ impl RecordKey {
             Self::Token(hash) => key(TOKEN, &hash.0),
             Self::Level => key(LEVEL, &[]),
             Self::Refusals(node) => key(REFUSALS, node.to_string().as_bytes()),
+            Self::Collector(name) => key(COLLECTOR, name.as_bytes()),
             Self::View(name) => key(VIEW, name.as_str().as_bytes()),
             Self::Kill(id) => key(KILL, &id.to_be_bytes()),
             Self::Rollout(id) => key(ROLLOUT, &id.to_be_bytes()),
@@ -376,6 +389,7 @@ impl RecordRef<'_> {
             (_, Self::TargetDetails(details)) => encode_message(*details),
             (_, Self::Level(level)) => encode_message(*level),
             (_, Self::Refusals(refusals)) => encode_message(*refusals),
+            (_, Self::Collector(collector)) => encode_message(*collector),
             (_, Self::View(view)) => encode_message(*view),
             (_, Self::Kill(kill)) => encode_message(*kill),
             (_, Self::Rollout(rollout)) => encode_message(*rollout),
@@ -477,6 +491,11 @@ impl Record {
             REFUSALS => {
                 let node = node_name(name).ok_or_else(|| corrupt("invalid node name"))?;
                 (RecordKey::Refusals(node), Self::Refusals(decode_message(bytes).map_err(|why| corrupt(&why))?))
+            }
+            COLLECTOR => {
+                let name = std::str::from_utf8(name).map_err(|_| corrupt("invalid collector name"))?;
+                let collector = decode_message(bytes).map_err(|why| corrupt(&why))?;
+                (RecordKey::Collector(name.to_owned()), Self::Collector(collector))
             }
             VIEW => {
                 let name = std::str::from_utf8(name).ok().and_then(|name| TableName::of_record(name).ok());
@@ -628,6 +647,7 @@ impl RecordRef<'_> {
             Self::Token(grant) => Record::Token((*grant).clone()),
             Self::Level(level) => Record::Level(**level),
             Self::Refusals(refusals) => Record::Refusals((*refusals).clone()),
+            Self::Collector(collector) => Record::Collector((*collector).clone()),
             Self::View(view) => Record::View((*view).clone()),
             Self::Kill(kill) => Record::Kill((*kill).clone()),
             Self::History(record) => Record::History(record.clone()),

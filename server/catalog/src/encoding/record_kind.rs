@@ -17,6 +17,7 @@ pub(super) const TOKEN: u8 = b'e';
 pub(super) const LEVEL: u8 = b'l';
 pub(super) const REFUSALS: u8 = b'q';
 pub(super) const VIEW: u8 = b'v';
+pub(super) const COLLECTOR: u8 = b'd';
 pub(super) const KILL: u8 = b'z';
 pub(super) const ROLLOUT: u8 = b'o';
 pub(crate) const HISTORY: u8 = b'h';

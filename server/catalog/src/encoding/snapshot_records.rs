@@ -52,6 +52,7 @@ impl State {
             RecordKey::Token(hash) => RecordRef::Token(self.tokens.get(hash)?.value()),
             RecordKey::Level => RecordRef::Level(self.level.as_ref()?.value()),
             RecordKey::Refusals(node) => RecordRef::Refusals(self.refusals.get(node)?.value()),
+            RecordKey::Collector(name) => RecordRef::Collector(self.collectors.get(name)?.value()),
             RecordKey::View(name) => RecordRef::View(self.views.get(name)?.value()),
             RecordKey::Kill(id) => RecordRef::Kill(self.kills.get(id)?.value()),
             RecordKey::Rollout(id) => RecordRef::Rollout(self.rollouts.get(id)?.value()),
@@ -113,7 +114,11 @@ impl State {
         let rules = self.rules.records().map(|(key, record)| (RecordKey::Rules(key), RecordRef::Rules(record)));
         let of_level_2 = level.chain(refusals).chain(views).chain(kills).chain(history).chain(rules);
         let rollouts = self.rollouts().map(|(id, rollout)| (RecordKey::Rollout(id), RecordRef::Rollout(rollout)));
-        of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(of_level_2).chain(rollouts)
+        let collectors = self.collectors.iter();
+        let collectors =
+            collectors.map(|(name, own)| (RecordKey::Collector(name.clone()), RecordRef::Collector(own.value())));
+        let of_later_levels = of_level_2.chain(rollouts).chain(collectors);
+        of_tables.chain(of_changes).chain(pieces).chain(unfinished).chain(of_access).chain(of_later_levels)
     }
 
     /// Rebuilds a state from its records. A table's rows must follow its schema and their node.
@@ -204,6 +209,9 @@ impl State {
                 (RecordKey::Level, Record::Level(level)) => state.level.insert(Hashed::level(level)).part(),
                 (RecordKey::Refusals(node), Record::Refusals(refusals)) => {
                     put(&mut state.refusals, node, |node| Hashed::refusals(node, refusals))
+                }
+                (RecordKey::Collector(name), Record::Collector(collector)) => {
+                    put(&mut state.collectors, name, |name| Hashed::collector(name, collector))
                 }
                 (RecordKey::View(name), Record::View(view)) => {
                     put(&mut state.views, name, |name| Hashed::view(name, view))

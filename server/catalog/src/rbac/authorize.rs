@@ -37,6 +37,12 @@ impl State {
                 rights.need(&Privilege::NodeAdmin, "drop or alter nodes, tables or columns")
             }
             Command::StoredChange { change: Kind::CreateView(_) | Kind::DropViews(_), .. } => views::permit(&rights),
+            Command::StoredChange { change: Kind::CreateCollector(create), .. } => {
+                self.permit_collector(&rights, &create.name, create.definition.as_ref())
+            }
+            Command::StoredChange { change: Kind::DropCollector(drop), .. } => {
+                self.permit_collector(&rights, &drop.name, None)
+            }
             Command::StoredChange { change: Kind::Kill(_), .. } => kills::permit(&rights),
             Command::StoredChange { change: Kind::History(_), .. } => history::permit(&rights),
             Command::StoredChange { change: Kind::Rules(_), .. } => rules::permit(&rights),

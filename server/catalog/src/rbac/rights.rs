@@ -11,6 +11,7 @@ use unum_proto::model::{
 use super::account::{Account, BUILT_IN, Kind};
 use super::privilege::{Privilege, Scope, Tables};
 use crate::State;
+use crate::collectors::{self, Collectors};
 
 /// The name of the audit log table.
 pub const AUDIT_TABLE: &str = "audit_log";
@@ -79,6 +80,8 @@ struct Granted {
     who: String,
     privileges: BTreeSet<Privilege>,
     level: FeatureLevel,
+    /// Their tables are not covered by `SELECT ON *`.
+    collectors: Collectors,
     /// The identity in a node's or replica's certificate.
     node: Option<NodeKey>,
 }
@@ -87,8 +90,9 @@ impl Rights {
     /// Unrestricted access.
     pub const EVERYTHING: Self = Self(None);
 
-    fn of(who: String, privileges: BTreeSet<Privilege>, level: FeatureLevel) -> Self {
-        Self(Some(Arc::new(Granted { who, privileges, level, node: None })))
+    fn of(who: String, privileges: BTreeSet<Privilege>, state: &State) -> Self {
+        let (level, collectors) = (state.level(), state.collectors.clone());
+        Self(Some(Arc::new(Granted { who, privileges, level, collectors, node: None })))
     }
 
     /// The individual privileges, or `None` for unrestricted access.
@@ -149,7 +153,7 @@ impl Rights {
 
     /// How much of `table` may be read. Pushed tables are named without the `cluster_` prefix.
     pub fn seen(&self, table: &str) -> TableVisibility {
-        let Some(Granted { privileges, .. }) = self.0.as_deref() else { return TableVisibility::All };
+        let Some(Granted { privileges, collectors, .. }) = self.0.as_deref() else { return TableVisibility::All };
         let of_table =
             |own: &Privilege| matches!(own, Privilege::Select(Tables::Column(own, _)) if own.as_str() == table);
         let least = if privileges.iter().any(of_table) { TableVisibility::Columns } else { TableVisibility::Nothing };
@@ -160,6 +164,9 @@ impl Rights {
         let is_named = |own: &Privilege| matches!(own, Privilege::Select(Tables::Named(own)) if own.as_str() == table);
         if privileges.iter().any(is_named) {
             return TableVisibility::All;
+        }
+        if let Some(may_read) = collectors::may_read(collectors, table, self) {
+            return all_if(may_read);
         }
         let reads_all = privileges.contains(&Privilege::Select(Tables::All));
         if self.has_statements(table) {
@@ -257,6 +264,7 @@ impl State {
                 who: format!("the certificate of {node}"),
                 privileges: [Privilege::Push(Scope::Node(node.clone()))].into(),
                 level: self.level(),
+                collectors: Collectors::new(),
                 node: Some(node),
             }))))
         };
@@ -306,7 +314,7 @@ impl State {
             return Some(Rights::EVERYTHING);
         }
         if let Some(role) = BUILT_IN.iter().find(|role| role.name == name.as_str()) {
-            return Some(Rights::of(name.to_string(), (role.privileges)().into_iter().collect(), self.level()));
+            return Some(Rights::of(name.to_string(), (role.privileges)().into_iter().collect(), self));
         }
         self.accounts.get(name).map(|account| self.rights_by(name, account, &ActiveRoles::All))
     }
@@ -323,7 +331,7 @@ impl State {
                     .extend(self.accounts.get(role).into_iter().flat_map(|role| role.privileges.iter().cloned())),
             }
         }
-        Rights::of(name.to_string(), privileges, self.level())
+        Rights::of(name.to_string(), privileges, self)
     }
 
     /// The transitive closure of `roles`.

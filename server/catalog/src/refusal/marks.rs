@@ -1,4 +1,4 @@
-//! Marks on the outdated tables of a node with [`ALL_TABLES_LABEL`].
+//! Marks on the outdated tables of a node with [`ALL_TABLES_LABEL`], and on the outdated tables of collectors.
 //!
 //! A mark is a stale entry in [`Node::refused`] that `apply` adds, from feature level 4. Unlike a refusal, it lasts
 //! until a push updates its table, so the parts of a large table do not make old rows look current.
@@ -23,7 +23,8 @@ impl State {
         refused: &[TableRefusal],
         updated: impl Iterator<Item = &'a TableName>,
     ) -> Vec<TableRefusal> {
-        if self.level() < FeatureLevel::V4 || !node.description.labels.contains_key(ALL_TABLES_LABEL) {
+        let marks_all = node.description.labels.contains_key(ALL_TABLES_LABEL);
+        if self.level() < FeatureLevel::V4 || !(marks_all || self.uses_collectors()) {
             return Vec::new();
         }
         let key = &node.description.key;
@@ -37,6 +38,7 @@ impl State {
         for name in updated {
             outdated.remove(name.as_str());
         }
+        outdated.retain(|name| marks_all || self.is_collected(name));
         let is_stored = |name: &str| {
             let table = name.parse::<TableName>().ok().and_then(|name| self.tables.get(&name));
             table.is_some_and(|table| table.snapshots.contains_key(key))

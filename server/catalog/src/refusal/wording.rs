@@ -48,6 +48,9 @@ fn templates(code: RefusalCode) -> Templates {
         RefusalCode::TableTooLarge => {
             ["table {table} of node {node} is too large; the limit is {a} rows and {b} bytes"; 2]
         }
+        RefusalCode::CollectorConflict => {
+            ["table {table} accepts only the current results of the collector with that name"; 2]
+        }
         RefusalCode::UploadAbandoned => [
             "{a} parts of it came and the rest did not: push it again",
             "the upload timed out after {a} parts; push the table again",

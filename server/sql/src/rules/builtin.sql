@@ -90,6 +90,13 @@ AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value,
 FROM cluster_sources
 WHERE status = 'up' AND state = 'failing' AND kind IN ('command', 'file', 'prometheus', 'pprof');
 
+-- The message can quote data, so alerts have only its code.
+CREATE RULE collector_failing SEVERITY WARNING FOR '5m'
+HINT 'The table of the collector is out of date, so rules on it miss this node. See the message in inspection.collector_nodes.'
+AS SELECT node_type, node_id, collector AS item, code AS value, 'ok' AS reference
+FROM cluster_collector_runs
+WHERE status = 'up' AND state = 'failed' AND interval_s IS NOT NULL;
+
 CREATE RULE source_incomplete SEVERITY INFO FOR '10m'
 HINT 'The agent cannot read some tables, so rules that need them miss this node. Apply the remedy in the message, or remove those tables from the source in agent.toml.'
 AS SELECT node_type, node_id, source AS item, COALESCE(message, state) AS value, 'ok' AS reference

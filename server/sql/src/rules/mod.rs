@@ -32,7 +32,9 @@ pub fn follows_incidents(rule: &RuleDefinition) -> bool {
 /// The feature level that introduced a built-in rule. A cluster gets the rule when it reaches that level.
 pub fn level_of(rule: &RuleDefinition) -> FeatureLevel {
     match rule.name.as_str() {
-        "logins_failing" | "redis_cluster_down" | "schema_drift" | "writes_failing" => FeatureLevel::V4,
+        "collector_failing" | "logins_failing" | "redis_cluster_down" | "schema_drift" | "writes_failing" => {
+            FeatureLevel::V4
+        }
         name if name == "rollout_stopped" || follows_incidents(rule) => FeatureLevel::V3,
         _ => FeatureLevel::V2,
     }

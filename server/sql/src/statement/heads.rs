@@ -9,7 +9,7 @@ use unum_catalog::rbac::AccountChange;
 
 use super::configure::Verb;
 use super::show::{self, Show};
-use super::{account, alter_table, drop_node, drop_table, history, reset_config, revoke_certificates, rule};
+use super::{account, alter_table, collector, drop_node, drop_table, history, reset_config, revoke_certificates, rule};
 use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
@@ -64,6 +64,8 @@ pub(super) enum Grammar {
     History(history::Grammar),
     /// Statements that change rules or findings.
     Rule(rule::Grammar),
+    /// Statements that change collectors.
+    Collector(collector::Grammar),
     /// `WATCH`, which has its own interfaces.
     Watch,
     /// A change to the session's active roles.
@@ -157,6 +159,9 @@ pub static HEADS: &[Head] = &[
     change(&["ALTER TABLE"], "ALTER TABLE cluster_t DROP COLUMN [IF EXISTS] c \\| MODIFY c type [CHANGE KEY 'text']", "Drops a pushed column, or changes its type if every value converts without loss.", alter_table::parse),
     Head { words: &["CREATE VIEW", "CREATE OR REPLACE", "CREATE ALGORITHM", "CREATE DEFINER", "CREATE SQL SECURITY"], usage: "CREATE [OR REPLACE] VIEW v [(columns)] AS SELECT …", about: "Stores a query under a name. See [Views](VIEWS.md).", grammar: Grammar::CreateView },
     Head { words: &["DROP VIEW"], usage: "DROP VIEW [IF EXISTS] v", about: "Drops one or more views.", grammar: Grammar::DropView },
+    Head { words: &["CREATE COLLECTOR"], usage: "CREATE [OR REPLACE] COLLECTOR c ON TYPE t \\| ON NODE 'type/id' [DATABASE d] [PRIMARY ONLY] [EVERY '1m'] [TIMEOUT '2s'] AS 'query' [WAIT]", about: "Runs a query on monitored databases, and publishes its results as `cluster_c`. See [Collectors](COLLECTORS.md).", grammar: Grammar::Collector(collector::create) },
+    Head { words: &["CREATE OR REPLACE COLLECTOR"], usage: "", about: "", grammar: Grammar::Collector(collector::replace) },
+    Head { words: &["DROP COLLECTOR"], usage: "DROP COLLECTOR [IF EXISTS] c", about: "Stops a collector, and drops its table.", grammar: Grammar::Collector(collector::drop) },
     Head { words: &["RECORD EVENT"], usage: "RECORD EVENT 'text' [KIND 'deploy'] [ON NODE 'type/id'] [CHANGE KEY 'text']", about: "Adds an event to `cluster_database_events`. See [Record an event](EVIDENCE.md#record-an-event).", grammar: Grammar::RecordEvent },
     Head { words: &["CREATE SAMPLE"], usage: "CREATE SAMPLE [CHANGE KEY 'text']", about: "Takes a history sample now, and returns its ID and time. See [History](HISTORY.md).", grammar: Grammar::History(history::create_sample) },
     Head { words: &["ALTER HISTORY"], usage: "ALTER HISTORY [ON \\| OFF] [INTERVAL n unit] [RETENTION n unit] [SIZE n unit] [EXCLUDE cluster_t,… \\| EXCLUDE NONE]", about: "Sets how often samples are taken, how long they are kept and which tables they leave out.", grammar: Grammar::History(history::alter) },
@@ -195,6 +200,7 @@ const EXAMPLES: &[&str] = &[
     "SET CONFIG postgres work_mem = '8MB' DRY RUN",
     "UPDATE cluster_config SET value = '8MB' WHERE `key` = 'work_mem' AND node_id LIKE 'eu%' DRY RUN",
     "RESET CONFIG postgres work_mem",
+    "CREATE COLLECTOR extensions ON TYPE postgres EVERY '1h' AS 'SELECT extname, extversion FROM pg_extension' WAIT",
     "RECORD EVENT 'checkout 4.2' KIND 'deploy'",
     "ALTER HISTORY INTERVAL 30 SECOND RETENTION 14 DAY",
     "CREATE BASELINE monday FROM '2026-03-02 09:00:00' TO '2026-03-02 10:00:00'",

@@ -6,6 +6,7 @@
 mod account;
 mod alter_table;
 mod change_key;
+pub mod collector;
 mod column_names;
 pub mod configure;
 mod describe;
@@ -103,6 +104,8 @@ pub enum Command {
     History(history::HistoryStatement),
     /// Changes rules, or acknowledges a finding.
     Rule(rule_change::Kind),
+    /// Creates or drops a collector.
+    Collector(collector::CollectorChange),
     /// Begins a snapshot transaction. The caller pins a revision and stores it in this session.
     BeginSnapshot(Box<SqlSession>),
 }
@@ -253,6 +256,11 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
                 check_stored_query(tokens)?;
             }
             return Ok(Statement::Command(Command::Rule(change)));
+        }
+        Some((Head { grammar: Grammar::Collector(parse), .. }, words)) => {
+            let mut statement = Cursor::new(tokens.all().to_vec());
+            statement.skip(words);
+            return Ok(Statement::Command(Command::Collector(parse(&mut statement)?)));
         }
         Some((Head { grammar: Grammar::Watch, .. }, _)) => {
             let why = "WATCH is not supported on this interface; use `unum sql`, Client::watch in the SDK, or /v1/watch \

@@ -10,7 +10,7 @@ use unum_proto::typed_rows;
 use super::entry::Entry;
 use super::information_schema::pushed::instance;
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
-use super::rollouts;
+use super::{collectors, rollouts};
 use crate::statement::view::{quoted_name, quoted_text};
 use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
 
@@ -30,6 +30,8 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::streamed(&rollouts::ROLLOUTS, rollouts::rollout_rows),
     Entry::streamed(&rollouts::NODES, rollouts::node_rows),
     Entry::streamed(&rollouts::EVIDENCE, rollouts::evidence_rows),
+    Entry::small(&collectors::COLLECTORS),
+    Entry::streamed(&collectors::NODES, collectors::node_rows),
     Entry::stateful(&super::schema_drift::TABLE, super::schema_drift::rows),
 ];
 

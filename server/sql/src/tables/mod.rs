@@ -12,6 +12,7 @@
 //! All of them read from a [`crate::ReadContext`], which `visibility` filters by the user's privileges. Names are compared in
 //! lowercase; each table defines the case in which its columns are displayed.
 
+pub mod collectors;
 mod entry;
 pub mod information_schema;
 mod input_hash;

@@ -6,11 +6,12 @@
 use unum_catalog::rbac::{AUDIT_TABLE, Denied, Privilege, Rights, TableVisibility};
 use unum_catalog::{Table, columnar};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, TableName};
+use unum_proto::schemas::collectors::RUNS;
 
 use super::read_context::{ReadContext, Reads, Source, SystemTable};
 use super::reader::Reader;
-use super::rollouts;
 use super::unum::config::changes;
+use super::{collectors, rollouts};
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 
 impl SystemTable {
@@ -20,6 +21,7 @@ impl SystemTable {
         match self.reads {
             _ if self.schema == DEFAULT_SCHEMA => Some(self.name.strip_prefix(CLUSTER_PREFIX).unwrap_or(self.name)),
             _ if rollouts::contains(self) => Some(changes::TABLE.name),
+            _ if collectors::contains(self) => Some(RUNS.name),
             Reads::Nothing => None,
             Reads::Nodes => Some("nodes"),
             Reads::Pushed(table) => Some(table),

@@ -131,8 +131,10 @@ impl ReadContext {
             let warning = if node.status_of(None) == NodeStatus::Up
                 && let Some((_, table)) = tables.iter().find(|table| self.status_in(node, &[**table]) != NodeStatus::Up)
             {
+                let is_collected = cluster_table(table).is_some_and(|name| self.state.collector(name).is_some());
+                let causes = if is_collected { "inspection.collector_nodes" } else { causes() };
                 Diagnostic::new(DiagnosticCode::TableStale, format!("node {key} is up, but does not report {table}"))
-                    .with_hint(format!("{} has the cause and the remedy", causes()))
+                    .with_hint(format!("{causes} has the cause and the remedy"))
                     .with_table(table.strip_prefix(CLUSTER_PREFIX).unwrap_or(*table))
             } else if node.status == NodeStatus::Up {
                 let message = format!("the source of node {key} cannot be read, so its rows are stale or missing");

@@ -32,7 +32,7 @@ const USERS: &[Kind] = &[Kind::User];
 
 /// The client port's methods and the kinds of caller allowed for each. The services themselves check that a node acts
 /// only as itself.
-const METHODS: [(&str, &[Kind]); 37] = [
+const METHODS: [(&str, &[Kind]); 38] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),
@@ -41,6 +41,7 @@ const METHODS: [(&str, &[Kind]); 37] = [
     // Replicas call this to join.
     ("/unum.v1.Admin/Change", &[Kind::Replica, Kind::User]),
     ("/unum.v1.Admin/Status", ALL),
+    ("/unum.v1.Collectors/Watch", ALL),
     ("/unum.v1.Config/Report", ALL),
     ("/unum.v1.Config/Watch", ALL),
     ("/unum.v1.Founding/Init", USERS),

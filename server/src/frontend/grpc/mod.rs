@@ -9,6 +9,7 @@ mod arrow_stream;
 pub(super) mod authorization;
 mod bootstrap;
 mod cluster;
+mod collectors;
 mod config;
 mod export;
 mod handshakes;

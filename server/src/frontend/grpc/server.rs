@@ -10,6 +10,7 @@ use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::wire;
 use unum_proto::wire::access_server::AccessServer;
 use unum_proto::wire::admin_server::AdminServer;
+use unum_proto::wire::collectors_server::CollectorsServer;
 use unum_proto::wire::config_server::ConfigServer;
 use unum_proto::wire::founding_server::FoundingServer;
 use unum_proto::wire::history_export_server::HistoryExportServer;
@@ -29,6 +30,7 @@ use super::admission::Admission;
 use super::authorization::Authorization;
 use super::bootstrap::{BootstrapApi, Bootstrapped};
 use super::cluster::ClusterHeader;
+use super::collectors::CollectorsApi;
 use super::config::ConfigApi;
 use super::export::ExportApi;
 use super::history::HistoryApi;
@@ -144,6 +146,8 @@ pub async fn serve(
     let founding = BootstrapApi { asks: PortRole::Clients, group: Bootstrapped::Already(group_cluster) };
     let sessions = SessionsServer::new(SessionsApi { service: KillService::new(group.clone()), stop: stop.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let collectors = CollectorsServer::new(CollectorsApi { group: group.clone(), stop: stop.clone() })
+        .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let publishing = Publishing::new(group, ingest, config);
     let (health, health_service) = tonic_health::server::health_reporter();
     // The empty name stands for the whole server.
@@ -196,6 +200,7 @@ pub async fn serve(
         .add_service(cluster.only(watch))
         .add_service(cluster.only(config))
         .add_service(cluster.only(sessions))
+        .add_service(cluster.only(collectors))
         .add_service(cluster.only(admin))
         .add_service(cluster.only(export))
         .add_service(

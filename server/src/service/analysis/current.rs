@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use unum_catalog::pushed_rows;
 use unum_catalog::rules::INCIDENT_RULE;
 use unum_catalog::{Node, NodeStatus, State};
 use unum_common::clock;
@@ -20,7 +21,6 @@ use unum_sql::Error;
 use super::periods::{Period, SAMPLES_MIN, Timeline};
 use super::queries::Queries;
 use super::rows::{Incident, Outcome};
-use crate::service::pushed_rows;
 
 /// Tables that describe a database's workload. A node that has pushed any of them is treated as a database.
 const WORKLOAD_TABLES: [&str; 4] = ["status", "statements_summary", "session_samples", "session_activity"];

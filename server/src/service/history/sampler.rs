@@ -8,12 +8,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use unum_catalog::State;
 use unum_catalog::history::History;
+use unum_catalog::pushed_rows;
 use unum_common::{clock, ticker};
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::history_step::Kind as Step;
 
 use super::HistoryService;
-use crate::service::pushed_rows;
 use crate::service::rules::URGENT_RULE;
 
 /// How often to check for a change of the history policy or the leader.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use unum_catalog::State;
 use unum_catalog::config::rollout::reason_of;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
+use unum_catalog::pushed_rows::rows;
 use unum_proto::fallback::{self, CHANGE_FAILED};
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::schemas::current::SOURCE_PROBLEMS;
@@ -16,7 +17,6 @@ use unum_sql::tables::unum::config::changes::is_failed;
 use unum_sql::warnings::coded;
 
 use crate::service::error::Error;
-use crate::service::pushed_rows::rows;
 use crate::service::rollout::{abbreviate_nodes, is_inconclusive};
 
 const NOTES_MAX: usize = 10;

@@ -25,7 +25,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         self.rules_without(&Vec::from_iter(tables.names.iter().map(|name| RemovedInput::History(name.as_str()))))
     }
 
-    fn rules_without(&self, removed: &[RemovedInput<'_>]) -> Result<Vec<String>, Error> {
+    pub(super) fn rules_without(&self, removed: &[RemovedInput<'_>]) -> Result<Vec<String>, Error> {
         let view = self.task.view(self.author.group.state_reader().newest())?;
         Ok(self.engine.dependent_rule_warnings(removed, view, &self.author.tries.handle.memory)?)
     }

@@ -13,6 +13,7 @@
 //! The query service calls them through `statement`.
 
 pub mod catalog;
+mod collector;
 pub mod config;
 mod config_outcome;
 mod dependent_rules;

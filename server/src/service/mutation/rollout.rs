@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use unum_catalog::config::rollout::{encode_proposal, is_active};
+use unum_catalog::pushed_rows::rows;
 use unum_catalog::rbac::{Denied, TableVisibility};
 use unum_catalog::rules::is_visible;
 use unum_catalog::{Command, Proposal, State};
@@ -17,7 +18,6 @@ use unum_sql::configure::{ConfigOperation, Configure, RolloutClause};
 use super::config_outcome::CommittedChange;
 use super::{Author, TRIES_MAX, catalog};
 use crate::service::error::Error;
-use crate::service::pushed_rows::rows;
 use crate::service::rollout::{TABLES, is_inconclusive, stages};
 
 /// The minimum number of history samples that the rollout guard needs from before the change.

@@ -1,7 +1,10 @@
-//! The node-facing side of configuration changes and kill requests. Their statements are in `service::mutation`.
+//! The node-facing side of configuration changes, kill requests and collectors. Their statements are in
+//! `service::mutation`.
 
+mod collectors;
 pub mod kills;
 pub mod nodes;
 
+pub(crate) use collectors::{CollectorWatch, NodeCollectors};
 pub use kills::KillService;
 pub use nodes::{ConfigService, WatchCursor};

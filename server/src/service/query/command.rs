@@ -34,6 +34,7 @@ impl QueryTask {
             Command::View(change) => mutation.change_views(&change).await?,
             Command::History(statement) => mutation.change_history(&statement).await?,
             Command::Rule(change) => mutation.change_rules(change).await?,
+            Command::Collector(change) => mutation.change_collector(change).await?,
             Command::Configure(configure) => mutation.configure(&configure).await?,
             Command::Change { change, change_key, force } => {
                 mutation.change_catalog(&change, change_key.as_deref(), force).await?

@@ -10,6 +10,7 @@ use arrow::error::ArrowError;
 use async_trait::async_trait;
 use tokio::sync::Semaphore;
 use unum_catalog::State;
+use unum_catalog::pushed_rows;
 use unum_catalog::rbac::{Denied, Rights};
 use unum_proto::model::{NodeKey, Principal, Query, SqlSession, Who};
 use unum_proto::schemas::measures::Measure;
@@ -19,7 +20,6 @@ use super::compare::{Load, Statement};
 use super::stage::Stage;
 use super::tables::{ERRORS, SESSIONS, STATEMENTS, STATUS, condition};
 use crate::service::auth::principal::Requester;
-use crate::service::pushed_rows;
 use crate::service::query::{Error, Part, QueryService};
 
 const QUERY_TIMEOUT_MS: u32 = 30_000;

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use unum_catalog::NodeStatus;
 use unum_catalog::config::{Setting, Target, TargetState, config_row};
+use unum_catalog::pushed_rows::rows;
 use unum_common::clock;
 use unum_proto::model::{ConfigOutcome, NodeKey, ValueRef};
 use unum_proto::stored::RolloutState;
@@ -13,7 +14,6 @@ use unum_proto::stored::RolloutState;
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
 use super::tables::{TABLES, condition};
-use crate::service::pushed_rows::rows;
 
 /// How long nodes may take to apply and publish a value before the rollout counts as paused.
 const APPLY_GRACE_US: i64 = 120_000_000;

@@ -7,13 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::config::rollout::STAGES_MAX;
 use unum_catalog::config::{Database, Setting, Target, config_row};
+use unum_catalog::pushed_rows::rows;
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{ChangeId, NodeKey, NodeName, ValueRef};
 use unum_proto::schemas::measures::HOT_STANDBY_LIMITS;
 use unum_proto::stored::RolloutStage;
 use unum_sql::configure::Canary;
-
-use crate::service::pushed_rows::rows;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use unum_catalog::config::{Setting, Target, TargetState};
+use unum_catalog::pushed_rows::rows;
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, ValueRef};
 use unum_proto::stored::{Rollout, RolloutStage};
@@ -11,7 +12,6 @@ use unum_proto::stored::{Rollout, RolloutStage};
 use super::batch::Timeline;
 use super::controls::{self, Controls};
 use super::plan::{Class, Role};
-use crate::service::pushed_rows::rows;
 
 /// The state of a changed node's stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -16,6 +16,11 @@ use crate::sources::context::Options;
 use crate::sources::grants::{Script, random_bytes};
 use crate::sources::{Kind, SourceSpec, accounts};
 
+pub(in crate::setup) fn new_password() -> Result<String, Error> {
+    // The suffix satisfies policies that require each class of characters.
+    Ok(URL_SAFE_NO_PAD.encode(random_bytes::<18>().map_err(Error::Refused)?) + "-Aa1")
+}
+
 impl Addition<'_> {
     /// The administrator that `--admin` names, if any.
     pub(super) async fn admin(&self) -> Result<Option<Admin<'_>>, Error> {
@@ -75,9 +80,7 @@ impl Addition<'_> {
             if password.is_none() && !may_save {
                 return Err(entry_without_password());
             }
-            // The suffix satisfies policies that require each class of characters.
-            let generated = URL_SAFE_NO_PAD.encode(random_bytes::<18>().map_err(Error::Refused)?) + "-Aa1";
-            let password = password.get_or_insert(generated);
+            let password = password.get_or_insert(new_password()?);
             // Save the password before creating the account, so that an interrupted command can be repeated.
             let new_file = if may_save { file.save_password(&self.password_name(), password)? } else { None };
             if let Err(why) = administrator.ask::<()>(Request::Create(Access::of(spec), password.clone())).await {

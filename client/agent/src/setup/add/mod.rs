@@ -15,11 +15,12 @@ use unum_proto::io_error::{HIDDEN_NAME, may_be_secret};
 use unum_proto::model::HostName;
 use unum_sdk::{Error, NodeKey, NodeName};
 
+pub(super) use self::account::new_password;
 use super::administrator::{Prompt, Request, login, variable};
 use super::advice::advise;
 use super::edit::{AgentFile, name};
 use super::target::{Target, sanitize};
-use super::{identity_warnings, remedies};
+use super::{collectors, identity_warnings, remedies};
 use crate::runtime::check::{self, Print};
 use crate::runtime::manifest::{File, NodeSpec};
 use crate::runtime::warnings;
@@ -63,6 +64,10 @@ pub struct AddArgs {
     /// Allow KILL … ON NODE for this database's sessions.
     #[arg(long)]
     allow_kill: bool,
+    /// Allow CREATE COLLECTOR, under the account USER_collector. --admin creates it without privileges. The password of
+    /// an existing one is read from UNUM_COLLECTOR_PASSWORD.
+    #[arg(long)]
+    pub(super) allow_collectors: bool,
     /// Require TLS, and verify the database's certificate with this CA.
     #[arg(long, value_name = "FILE")]
     pub(super) tls_ca: Option<PathBuf>,
@@ -108,6 +113,9 @@ struct Addition<'a> {
 /// Adds a database. For one that the file already has, repeats the checks and grants.
 pub async fn add(args: AddArgs, environment: &Environment<'_>) -> Result<(), Error> {
     let target = Target::resolve(&args.url, args.admin.is_some()).await?;
+    if args.allow_collectors {
+        collectors::check_kind(target.kind)?;
+    }
     let (has_created_account, configured_password) = Default::default();
     Addition { args, target, environment, has_created_account, configured_password }.run().await
 }
@@ -249,7 +257,15 @@ impl Addition<'_> {
             Some(admin) => self.configure(admin, (&source.spec, &source.context), &mut script, &mut gaps).await,
             None => Ok(()),
         };
-        advise(&script, &gaps, self.target.kind, self.args.admin.as_deref(), (*note, *print)).and(configured)
+        advise(&script, &gaps, self.target.kind, self.args.admin.as_deref(), (*note, *print)).and(configured)?;
+        if self.args.allow_collectors {
+            let (saved, url) =
+                (file.find(&existing.as_ref().map_or(id, name))?, self.target.url(&self.target.user, None));
+            let number = saved.sources.iter().position(|source| source.spec.url.as_ref() == Some(&url));
+            let number = number.ok_or_else(|| file.error("the file has changed; try again"))?;
+            collectors::allow(file, (&saved, number), admin.as_ref(), *note).await?;
+        }
+        Ok(())
     }
 
     fn id(&self) -> Result<String, Error> {

@@ -54,6 +54,8 @@ pub(crate) struct Options {
     pub state_dir: Option<PathBuf>,
     /// The systemd unit whose journal holds the database's log.
     pub journal_unit: Option<String>,
+    /// The account that runs the queries of `CREATE COLLECTOR`. Without it, none run.
+    pub collector: Option<super::collector::Account>,
     /// Whether the source has `kind = "pprof"`. [`Kind`] cannot gain a variant, so its spec says `Prometheus`.
     pub is_pprof: bool,
 }

@@ -11,6 +11,7 @@
 //! A missing privilege is reported with the grant that fixes it.
 
 mod catalog;
+pub(super) mod collector;
 mod connection;
 pub(super) mod deadlocks;
 mod defaults;

@@ -8,6 +8,7 @@
 //!   `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`
 
 mod activity;
+pub(super) mod collector;
 mod connection;
 mod crashes;
 mod databases;

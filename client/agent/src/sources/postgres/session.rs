@@ -160,6 +160,11 @@ impl Session {
         Ok(session)
     }
 
+    /// The connection, without the overrides of [`Self::rows`].
+    pub(super) fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// Rereads [`Self::server`]. A connection outlasts a promotion or a grant, and through a pooler also a restart.
     pub(super) async fn refresh(&mut self) -> Result<(), tokio_postgres::Error> {
         let row = self.rows(SERVER).await?.concat();

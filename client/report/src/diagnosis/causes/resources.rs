@@ -5,7 +5,7 @@ use super::outages::is_server;
 use super::settings::Trigger::Lowered;
 use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, outages, plans, waits};
 use crate::Record;
-use crate::diagnosis::case::{Case, MEMORY_CONSUMERS, Evidence, Outcome, found, heaviest, optional, require};
+use crate::diagnosis::case::{Case, Evidence, MEMORY_CONSUMERS, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::{Engine, in_class, in_event};
 use crate::diagnosis::symptoms::Class::{Crash, Down, Errors, Lag, Restart, SlightlySlower, Slower, Waits};
 use crate::diagnosis::text::{from_to, is_write};

@@ -14,6 +14,7 @@ use unum_sdk::DiagnosticCode;
 use self::hosts::Host;
 use super::session::{APPLICATION, OpenError, Session};
 use super::url::{self, Role, Url, variable};
+use crate::sources::collector::Account;
 use crate::sources::spec::SourceSpec;
 use crate::sources::{SourceError, tls};
 
@@ -26,6 +27,20 @@ pub(super) struct Login {
 impl Login {
     pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
         Ok(Self { url: url::parse(spec)?, spec: spec.clone() })
+    }
+
+    /// The same server under another account, which never gets this one's password. `None` if it is the same account.
+    pub(super) fn with_account(mut self, account: &Account) -> Option<Self> {
+        if self.url.config.get_user() == Some(account.user.as_str()) {
+            return None;
+        }
+        // The default database is named after the user.
+        if let Some(database) = self.url.config.get_dbname().or(self.url.config.get_user()).map(str::to_owned) {
+            self.url.config.dbname(database);
+        }
+        self.url.config.user(&account.user).password("");
+        self.spec.password.clone_from(&account.password);
+        Some(self)
     }
 
     /// Connects to `database`, by default the URL's. Rereads the password and the certificates, which may have been
@@ -68,7 +83,7 @@ impl Login {
         Err(error)
     }
 
-    async fn connector(&self) -> Result<Option<MakeRustlsConnect>, String> {
+    pub(super) async fn connector(&self) -> Result<Option<MakeRustlsConnect>, String> {
         let Some((files, verify)) = self.url.tls.clone() else { return Ok(None) };
         let read = tokio::task::spawn_blocking(move || tls::client_config(&files, verify));
         Ok(Some(MakeRustlsConnect::new(read.await.map_err(|error| error.to_string())??)))

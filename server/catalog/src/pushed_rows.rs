@@ -1,14 +1,15 @@
 //! Reads one node's current rows without the SQL engine.
 
-use unum_catalog::{State, Table};
 use unum_proto::model::{NodeKey, TableName, ValueRef};
 
-pub(super) fn table<'a>(state: &'a State, name: &str) -> Option<&'a Table> {
+use crate::{State, Table};
+
+pub fn table<'a>(state: &'a State, name: &str) -> Option<&'a Table> {
     state.tables.get(&name.parse::<TableName>().ok()?).map(AsRef::as_ref)
 }
 
 /// Some columns of a node's rows. Columns that the table lacks are NULL.
-pub(super) fn rows<'a, const N: usize>(
+pub fn rows<'a, const N: usize>(
     state: &'a State,
     node: &NodeKey,
     name: &str,

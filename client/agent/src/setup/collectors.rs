@@ -1,0 +1,88 @@
+//! Opts a database in to `CREATE COLLECTOR`: creates an account without privileges, and adds it to the source.
+
+use toml_edit::{InlineTable, Value};
+use unum_proto::wire::Collector;
+use unum_sdk::Error;
+
+use super::add::{new_password, path_value};
+use super::administrator::{Access, Admin, Request, variable};
+use super::edit::{AgentFile, name};
+use super::source_edit::{Change, changed};
+use super::target::{Target, sanitize};
+use crate::runtime::check::Print;
+use crate::runtime::manifest::NodeSpec;
+use crate::sources::collector::{self, Account};
+use crate::sources::{Kind, Secret};
+
+const PASSWORD_VARIABLE: &str = "UNUM_COLLECTOR_PASSWORD";
+
+const PROBE_TIMEOUT_MS: u64 = 5_000;
+
+/// The collectors' account, which is named after the monitoring account.
+pub(super) fn user_of(target: &Target) -> String {
+    format!("{}_collector", target.user)
+}
+
+pub(super) fn check_kind(kind: Kind) -> Result<(), Error> {
+    match kind {
+        Kind::Mysql | Kind::Postgres => Ok(()),
+        kind => Err(Error::Refused(format!("a {kind} source cannot run collectors; omit that option"))),
+    }
+}
+
+/// Sets the key `collector` of the source with this index, unless it has one.
+pub(super) async fn allow(
+    file: &AgentFile,
+    (node, number): (&NodeSpec, usize),
+    admin: Option<&Admin<'_>>,
+    note: Print,
+) -> Result<(), Error> {
+    let source = &node.sources[number];
+    if source.options.collector.is_some() {
+        return Ok(());
+    }
+    let (target, _) = Target::of_entry(source.spec.url.as_deref().unwrap_or_default())?;
+    let user = user_of(&target);
+    let file_name = format!("{}@{}.password", sanitize(&user), sanitize(&target.server()));
+    let path = file.directory().join(&file_name);
+    let secret = InlineTable::from_iter([("file", path_value(&path)?)]);
+    let value = InlineTable::from_iter([("user", Value::from(user.as_str())), ("password", secret.into())]);
+    let changes = [Change::Set("collector", value.into())];
+    let edit = |text: &str| changed(text, node, number, &changes);
+    file.check_edit(edit)?;
+
+    let failed = |why: String| Error::Refused(format!("cannot allow collectors for {}: {why}", name(node)));
+    let remedy = format!("set {PASSWORD_VARIABLE} if the account {user} exists, or pass --admin USER to create it");
+    let password = match variable(PASSWORD_VARIABLE)? {
+        Some(password) => password,
+        None if path.exists() => Secret::File(path.clone()).now().await.map_err(failed)?,
+        None if admin.is_some() => new_password()?,
+        None => return Err(failed(remedy)),
+    };
+    // Save the password before creating the account, so that an interrupted command can be repeated.
+    file.save_password(&file_name, &password)?;
+    if let Some(admin) = admin {
+        let request = Request::CreateForCollectors(Access::of(&source.spec), password);
+        if admin.ask::<bool>(request).await.map_err(|why| failed(why.text))? {
+            note(&format!("Created the account {user}. Its password is in {}.", path.display()))?;
+        }
+    }
+    let account = Account { user: user.clone(), password: Some(Secret::File(path)) };
+    let probe = Collector {
+        name: "probe".into(),
+        query: "SELECT 1 AS one".into(),
+        timeout_ms: PROBE_TIMEOUT_MS,
+        ..Collector::default()
+    };
+    if let Err(why) = collector::run(&source.spec, &account, &probe).await {
+        let is_login = why.code == unum_sdk::DiagnosticCode::AuthenticationFailed;
+        return Err(failed(if is_login { format!("{}; {remedy}", why.message) } else { why.message }));
+    }
+    file.edit(edit)?;
+    let caution = match source.spec.kind {
+        Kind::Postgres => "pg_monitor would reveal other sessions' literals, and the password in primary_conninfo",
+        _ => "PROCESS and performance_schema would reveal other sessions' literals",
+    };
+    note(&format!("Collectors now run on {} as {user}. Grant that account what they may read.", name(node)))?;
+    note(&format!("Their results are not redacted: {caution}."))
+}
