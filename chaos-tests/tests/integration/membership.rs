@@ -195,9 +195,15 @@ async fn refusals_without_a_quorum_advise_starting_the_voters() -> anyhow::Resul
 
     let removal = cluster.unum(&["member", "remove", "3"])?;
     assert!(removal.stderr.contains("start them first; if they are permanently lost"), "{removal:?}");
-    // The others could have elected a leader, and added this member.
-    let unknown = cluster.unum(&["member", "remove", "9", "--timeout", "2s"])?;
-    assert!(unknown.code != Some(0) && !unknown.stderr.contains("is not a cluster member"), "{unknown:?}");
+    // The others could have elected a leader, and changed the members.
+    let client = cluster.client(1)?.with_timeout(Duration::from_millis(500));
+    for change in [
+        Change::RemoveMember { id: 9.into(), force: false },
+        Change::PromoteMember { id: 2.into(), force: false },
+        Change::TransferLeader { to: Some(1.into()) },
+    ] {
+        assert_unanswered(client.change(change).await);
+    }
     // Until its lease expires, the leader accepts writes, whose outcome then stays unknown.
     let client = cluster.client(1)?.with_timeout(Duration::from_secs(2));
     until("a push is refused with a remedy", async || {

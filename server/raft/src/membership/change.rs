@@ -42,25 +42,27 @@ impl Group {
             if member.addr == addr {
                 return self.wait_for_membership_commit().await;
             }
-            return Err(refused(format!(
+            let why = format!(
                 "replica {id} is already a member, at {}; give the new replica an ID that has never been used",
                 member.addr,
-            )));
+            );
+            return self.refuse(why).await;
         }
         if let Some(member) = members.members.iter().find(|member| member.addr == addr) {
-            return Err(refused(format!(
+            let why = format!(
                 "{addr} is already the address of replica {}; use a different address, or if that replica is \
                  permanently lost, remove it first with `unum member remove`",
                 member.id
-            )));
+            );
+            return self.refuse(why).await;
         }
         if members.members.len() >= MEMBERS_MAX {
-            return Err(refused(format!(
-                "the cluster has reached the limit of {MEMBERS_MAX} replicas; remove one first"
-            )));
+            let why = format!("the cluster has reached the limit of {MEMBERS_MAX} replicas; remove one first");
+            return self.refuse(why).await;
         }
         if self.peers.knows(id) {
-            return Err(refused(format!("replica id {id} was used before; choose an unused id and a new --data-dir")));
+            let why = format!("replica id {id} was used before; choose an unused id and a new --data-dir");
+            return self.refuse(why).await;
         }
         let node = BasicNode { addr };
         let added = cancel_safe::call(&self.raft, |raft| async move { raft.add_learner(id, node, false).await }).await;
@@ -71,14 +73,16 @@ impl Group {
     pub async fn promote(&self, id: ReplicaId, force: bool) -> Result<(), ProposeError> {
         self.require_leader()?;
         let members = self.latest_members();
-        let member = members.members.iter().find(|member| member.id == id);
-        let member = member.ok_or_else(|| not_a_member(id))?;
+        let Some(member) = members.members.iter().find(|member| member.id == id) else {
+            return self.refuse(not_a_member(id)).await;
+        };
         // A retry completes a change that was interrupted in joint consensus.
         if member.role != Role::Learner && !self.membership_is_joint() {
             return self.wait_for_membership_commit().await;
         }
-        require_caught_up(member).map_err(refused)?;
-        self.supports_level(member).map_err(refused)?;
+        if let Err(why) = require_caught_up(member).and_then(|()| self.supports_level(member)) {
+            return self.refuse(why).await;
+        }
         if !force {
             self.require_reachable(&BTreeSet::from([id])).await?;
             self.require_quorum(|voters| voters.insert(id)).await?;
@@ -90,15 +94,15 @@ impl Group {
     pub async fn update_member(&self, id: ReplicaId, address: &Address) -> Result<(), ProposeError> {
         self.require_leader()?;
         let (members, addr) = (self.latest_members(), address.to_string());
-        let member = members.members.iter().find(|member| member.id == id).ok_or_else(|| not_a_member(id))?;
+        let Some(member) = members.members.iter().find(|member| member.id == id) else {
+            return self.refuse(not_a_member(id)).await;
+        };
         if member.addr == addr {
             return self.wait_for_membership_commit().await;
         }
         if let Some(member) = members.members.iter().find(|member| member.addr == addr) {
-            return Err(refused(format!(
-                "{addr} is already the address of replica {}; use a different address",
-                member.id
-            )));
+            let why = format!("{addr} is already the address of replica {}; use a different address", member.id);
+            return self.refuse(why).await;
         }
         self.set_address(id, address).await
     }
@@ -141,15 +145,16 @@ impl Group {
             (None, Some(Role::Leader | Role::Follower)) if self.peers.knows(old) => {
                 return self.wait_for_membership_commit().await;
             }
-            (None, _) => return Err(not_a_member(old)),
+            (None, _) => return self.refuse(not_a_member(old)).await,
             (Some(Role::Learner), _) => {
-                return Err(refused(format!(
-                    "replica {old} is not a voter; remove it and promote replica {new} instead"
-                )));
+                let why = format!("replica {old} is not a voter; remove it and promote replica {new} instead");
+                return self.refuse(why).await;
             }
             (Some(_), _) => {}
         }
-        let member = members.members.iter().find(|member| member.id == new).ok_or_else(|| not_a_member(new))?;
+        let Some(member) = members.members.iter().find(|member| member.id == new) else {
+            return self.refuse(not_a_member(new)).await;
+        };
         // Return a retryable error, so that the caller waits for the learner to catch up.
         require_caught_up(member).map_err(ProposeError::Unavailable)?;
         self.supports_level(member).map_err(ProposeError::Unavailable)?;
@@ -171,13 +176,18 @@ impl Group {
         let members = self.latest_members();
         let Some(member) = members.members.iter().find(|member| member.id == id) else {
             // For a former member, this is a retry after a lost reply.
-            return if self.peers.knows(id) { self.wait_for_membership_commit().await } else { Err(not_a_member(id)) };
+            return if self.peers.knows(id) {
+                self.wait_for_membership_commit().await
+            } else {
+                self.refuse(not_a_member(id)).await
+            };
         };
         let change = match member.role {
             Role::Learner => ChangeMembers::RemoveNodes(BTreeSet::from([id])),
             Role::Leader | Role::Follower => {
                 if members.members.iter().filter(|member| member.role != Role::Learner).count() == 1 {
-                    return Err(refused(format!("replica {id} is the last voter; promote another one first")));
+                    let why = format!("replica {id} is the last voter; promote another one first");
+                    return self.refuse(why).await;
                 }
                 if !force {
                     self.require_quorum(|voters| voters.remove(&id)).await?;
@@ -224,12 +234,13 @@ impl Group {
         let voter =
             |id: ReplicaId| members.members.iter().any(|member| member.id == id && member.role != Role::Learner);
         let to = match to {
-            Some(to) if to == me => return Ok(me),
+            Some(to) if to == me => return self.confirm_read_index().await.map(|_| me),
             Some(to) if voter(to) => to,
             Some(to) => {
-                return Err(refused(format!(
+                let why = format!(
                     "replica {to} is not a voter; choose one from `unum member list`, or promote a learner first"
-                )));
+                );
+                return self.refuse(why).await;
             }
             None => {
                 let others = members.members.iter().filter(|member| member.role == Role::Follower && member.id != me);
@@ -315,7 +326,13 @@ impl Group {
         self.wait_for(HEARTBEAT_TIMEOUT, decided).await.ok_or_else(|| {
             ProposeError::Unavailable("the membership change is in the log but not yet committed by a quorum".into())
         })?;
-        self.require_leader()
+        self.confirm_read_index().await.map(drop)
+    }
+
+    /// Refuses a change on account of the member list, which is outdated if this leader has been deposed.
+    async fn refuse<T>(&self, why: String) -> Result<T, ProposeError> {
+        self.confirm_read_index().await?;
+        Err(refused(why))
     }
 
     /// Checks that a member has the log entry that set the current feature level. A binary that does not support the
@@ -446,6 +463,6 @@ fn refused(why: String) -> ProposeError {
     ProposeError::Refused(why)
 }
 
-fn not_a_member(id: ReplicaId) -> ProposeError {
-    refused(format!("replica {id} is not a cluster member; list the members with SELECT * FROM replicas"))
+fn not_a_member(id: ReplicaId) -> String {
+    format!("replica {id} is not a cluster member; list the members with SELECT * FROM replicas")
 }

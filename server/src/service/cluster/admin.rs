@@ -112,31 +112,12 @@ async fn change_at_leader(
     granted(group, &request.by, |state| permit(state, &request, roles)).await?;
     record_intent(group, &request, address).await?;
     match group.route() {
-        Route::Here => {
-            let is_unknown = names_unknown_member(group, &request.change);
-            let changed = change_here(group, request.change, &request.by).await;
-            // A deposed leader does not know the members that joined after its term.
-            if is_unknown && matches!(changed, Err(ProposeError::Refused(_))) {
-                group.confirm_read_index().await?;
-            }
-            changed
-        }
+        Route::Here => change_here(group, request.change, &request.by).await,
         Route::To(leader) if !request.forwarded => {
             let forwarded = ChangeRequest { forwarded: true, ..request };
             Ok(group.peer_client().change(leader.to(), &forwarded).await?)
         }
         Route::To(_) | Route::Nowhere => Err(group.not_leader()),
-    }
-}
-
-fn names_unknown_member(group: &Group, change: &Change) -> bool {
-    match change {
-        Change::PromoteMember { id, .. }
-        | Change::UpdateMember { id, .. }
-        | Change::RemoveMember { id, .. }
-        | Change::TransferLeader { to: Some(id) } => !group.has_member(*id),
-        Change::ReplaceMember { old, new, .. } => !group.has_member(*old) || !group.has_member(*new),
-        _ => false,
     }
 }
 
