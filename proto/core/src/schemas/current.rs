@@ -155,6 +155,7 @@ pub const TABLE_DEFINITIONS: PublishedTable = PublishedTable {
         ("engine", Text, "postgres, mysql or mariadb"),
         ("is_schema_complete", Bool, "Whether every table of this schema has a row"),
         ("cut", Bool, "Whether the definition was truncated"),
+        ("is_unverified", Bool, "Whether the table is locked, unreadable or unread, so that the row may be outdated"),
     ],
 };
 

@@ -1,6 +1,7 @@
 //! `table_definitions`. These tests call the source directly, because the agent reads definitions once a minute.
 
 mod acceptance;
+mod unusual;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -125,7 +126,7 @@ impl Server {
         let output = run(Path::new(program), &args, "")?;
         ensure!(output.code == Some(0), "{}", output.stderr);
         // psql's `\restrict` has a random key.
-        Ok(output.stdout.lines().filter(|line| !line.starts_with('\\')).collect::<Vec<_>>().join("\n"))
+        Ok(output.stdout.lines().filter(|line| !line.contains("restrict ")).collect::<Vec<_>>().join("\n"))
     }
 
     fn reader(&self) -> Result<Reader> {
@@ -177,9 +178,10 @@ async fn follow_changes(kind: Kind) -> Result<()> {
 
     server.run(objects(&before["c11"])["index c11_i"])?;
     assert_eq!(server.dump(Some("c11"))?, dumped);
-    let restored = reader.read().await?;
-    assert_eq!(restored["c11"], before["c11"]);
+    assert_eq!(reader.read().await?["c11"], before["c11"]);
 
+    unusual::check(&server).await?;
+    let restored = reader.read().await?;
     server.run(&server.dump(None)?)?;
     assert_eq!(server.reader()?.read().await?, restored);
     if kind == Kind::Postgres {
@@ -189,6 +191,9 @@ async fn follow_changes(kind: Kind) -> Result<()> {
         let _waiter = server.database.begin_in("app", "DROP TABLE c00")?;
         server.wait_for("SELECT 1 FROM pg_locks WHERE NOT granted").await?;
         assert_eq!(reader.read().await?, restored);
+        let tables = reader.poll(&TABLES[1..]).await.tables;
+        let unverified = tables[0].rows.iter().filter(|row| row.last() == Some(&Value::Bool(true)));
+        assert_eq!(Vec::from_iter(unverified.map(|row| &row[1])), [&Value::from("c00")]);
         assert_eq!(server.reader()?.read().await?.len(), restored.len() - 1);
     } else {
         server.run("REVOKE REFERENCES ON app.* FROM unum; GRANT SELECT (a) ON app.c00 TO unum")?;

@@ -28,6 +28,9 @@ pub(super) const BATCH_TABLES: usize = 100;
 /// A signature can miss a change, so every table is read again after this time.
 const AGE_MAX: Duration = Duration::from_secs(3600);
 
+/// A changed table is read in two polls, because MySQL's signature misses a second change in the same second.
+const READS_PER_CHANGE: u8 = 2;
+
 /// A table's `schema_name` and `table_name`.
 pub(super) type Name = (String, String);
 
@@ -38,9 +41,10 @@ pub(super) type Listing = BTreeMap<Name, Option<String>>;
 struct Table {
     definition: Option<Definition>,
     signature: Option<String>,
-    /// A changed table is read in two polls, because MySQL's signature misses a second change in the same second.
     reads_due: u8,
     read_at: Option<Instant>,
+    /// Whether the last listing could not check the table.
+    is_unchecked: bool,
 }
 
 #[derive(Debug, Default)]
@@ -87,9 +91,10 @@ impl Definitions {
                 report(table_event(&name, "created"));
             }
             let mut table = known.unwrap_or_default();
+            table.is_unchecked = signature.is_none();
             if signature.is_some() {
                 if is_created || (table.signature.is_some() && table.signature != signature) {
-                    table.reads_due = 2;
+                    table.reads_due = READS_PER_CHANGE;
                 }
                 table.signature = signature;
                 if table.reads_due > 0 || table.read_at.is_none_or(|at| at.elapsed() >= AGE_MAX) {
@@ -127,11 +132,12 @@ impl Definitions {
 
     /// Builds the table, and reports what it lacks.
     pub(super) fn table(&self, engine: &str, context: &Context) -> TableSnapshot {
-        let (mut rows, mut unread) = (Vec::new(), 0);
+        let (mut rows, mut unread) = (Vec::new(), Vec::new());
         for database in self.0.values() {
             for ((schema, name), table) in &database.tables {
                 let definition = table.definition.as_ref();
-                unread += usize::from(definition.is_none());
+                let is_unverified = definition.is_none() || table.is_unchecked || table.reads_due == READS_PER_CHANGE;
+                unread.extend(is_unverified.then_some((schema, name)));
                 // `Rows::add` would truncate the definition to its own limit.
                 rows.push(vec![
                     Value::from(schema.as_str()),
@@ -142,11 +148,12 @@ impl Definitions {
                     engine.into(),
                     database.is_complete.into(),
                     definition.is_some_and(|own| own.is_cut).into(),
+                    is_unverified.into(),
                 ]);
             }
         }
-        if unread > 0 {
-            let why = format!("{unread} of the tables are locked, unreadable or not read yet");
+        if let Some((schema, name)) = unread.first() {
+            let why = format!("locked, unreadable or unread tables: {}, such as {schema}.{name}", unread.len());
             context.unavailable(Missing::new(TABLE, why, ""));
         }
         if self.0.values().any(|database| !database.is_complete) {

@@ -74,7 +74,7 @@ fn text<'a>(table: &Table, row: StoredRow<'a>, column: &str) -> Option<&'a str> 
 /// What one server has published.
 struct Published<'a> {
     server: Server<'a>,
-    /// By schema and table. `None` for a table that exists, but has not been read.
+    /// By schema and table. `None` for a table that exists, but whose definition is not known.
     tables: BTreeMap<(&'a str, &'a str), Option<Definition<'a>>>,
     /// The schemas in which a table without a row does not exist.
     complete: BTreeSet<&'a str>,
@@ -86,10 +86,10 @@ impl<'a> Published<'a> {
         for stored in table.node_rows(server.key) {
             let [schema, name, fingerprint, lines] =
                 ["schema_name", "table_name", "fingerprint", "definition"].map(|column| text(table, stored, column));
-            let [is_complete, is_cut] = ["is_schema_complete", "cut"]
+            let [is_complete, is_cut, is_unverified] = ["is_schema_complete", "cut", "is_unverified"]
                 .map(|column| matches!(value(table, stored, column), ValueRef::Bool(true)));
             let (Some(schema), Some(name)) = (schema, name) else { continue };
-            let lines = lines.filter(|_| !is_cut);
+            let (lines, fingerprint) = (lines.filter(|_| !is_cut), fingerprint.filter(|_| !is_unverified));
             tables.insert((schema, name), fingerprint.map(|fingerprint| Definition { fingerprint, lines }));
             if is_complete {
                 complete.insert(schema);

@@ -1,7 +1,9 @@
 //! Writes the rows of `information_schema` as the lines of a definition.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
+use regex::{Captures, Regex};
 use unum_proto::schemas::definition::{IGNORED, INVALID, INVISIBLE};
 
 use super::Described;
@@ -23,16 +25,16 @@ pub(super) fn of((schema, table): &Name, described: &Described, flavor: Flavor) 
     }
     let mut lines = Vec::new();
     let mut add = |kind: &str, name: &str, text: String| lines.push(line(kind, name, &text, Dialect::MySql));
-    add("storage", "", format!("ENGINE={}", text_ref(described.storage.first()?, "engine")?));
+    let storage = described.storage.first()?;
+    let engine = text_ref(storage, "engine")?;
+    let versioning = if cell(storage, "table_type") == "SYSTEM VERSIONED" { " WITH SYSTEM VERSIONING" } else { "" };
+    add("storage", "", format!("ENGINE={engine}{versioning}"));
     for row in &described.columns {
         add("column", cell(row, "name"), column(row, flavor));
     }
     for (name, parts) in by_name(&described.indexes) {
-        add(
-            "index",
-            name,
-            format!("ALTER TABLE {}.{} ADD {}", identifier(schema), identifier(table), index(name, &parts)),
-        );
+        let key = index(name, &parts, engine);
+        add("index", name, format!("ALTER TABLE {}.{} ADD {key}", identifier(schema), identifier(table)));
     }
     let keys = by_name(&described.key_columns);
     for row in &described.foreign_keys {
@@ -63,12 +65,25 @@ fn by_name(rows: &[Named]) -> BTreeMap<&str, Vec<&Named>> {
     groups
 }
 
-/// MySQL escapes an expression as if it were within a string.
+/// MySQL escapes an expression as if it were within a string, and returns each byte of its UTF-8 as a character.
+fn decoded(text: &str) -> String {
+    let bytes: Option<Vec<u8>> = text.chars().map(|c| u8::try_from(c).ok()).collect();
+    let text = bytes.as_deref().and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or(text);
+    text.split(r"\\").map(|part| part.replace(r"\'", "'")).collect::<Vec<_>>().join(r"\")
+}
+
+/// Omits the character sets of ASCII constants, which MySQL changes when it rebuilds the table.
 fn expression(text: &str, flavor: Flavor) -> String {
-    match flavor {
-        Flavor::Mariadb => text.to_owned(),
-        _ => text.split(r"\\").map(|part| part.replace(r"\'", "'")).collect::<Vec<_>>().join(r"\"),
+    static QUOTED: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"(?s)`[^`]*`|(?:\b_\w+)?('(?:[^'\\]|\\.)*')").expect("a valid pattern"));
+    if flavor == Flavor::Mariadb {
+        return text.to_owned();
     }
+    let bare = |found: &Captures<'_>| match found.get(1).map(|constant| constant.as_str()) {
+        Some(constant) if constant.is_ascii() && !found[0].starts_with("_binary") => constant.to_owned(),
+        _ => found[0].to_owned(),
+    };
+    QUOTED.replace_all(&decoded(text), bare).into_owned()
 }
 
 fn column(row: &Named, flavor: Flavor) -> String {
@@ -92,7 +107,7 @@ fn column(row: &Named, flavor: Flavor) -> String {
     clauses.into_iter().flatten().filter(|clause| !clause.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-fn index(name: &str, parts: &[&Named]) -> String {
+fn index(name: &str, parts: &[&Named], engine: &str) -> String {
     let (first, method) = (parts[0], cell(parts[0], "index_type"));
     let head = match method {
         _ if name == "PRIMARY" => "PRIMARY KEY".to_owned(),
@@ -102,7 +117,7 @@ fn index(name: &str, parts: &[&Named]) -> String {
     };
     let part = |row: &&Named| {
         let key = match (text_ref(row, "column_name"), text_ref(row, "sub_part")) {
-            (None, _) => format!("({})", expression(cell(row, "expression"), Flavor::Mysql)),
+            (None, _) => format!("({})", decoded(cell(row, "expression"))),
             (Some(column), Some(length)) if method != "SPATIAL" => format!("{}({length})", identifier(column)),
             (Some(column), _) => identifier(column),
         };
@@ -110,6 +125,8 @@ fn index(name: &str, parts: &[&Named]) -> String {
     };
     let options = [
         (method == "HASH", " USING HASH"),
+        (method == "BTREE" && engine == "MEMORY", " USING BTREE"),
+        (method == "FULLTEXT", " /* any WITH PARSER is omitted */"),
         (cell(first, "is_visible") == "NO", INVISIBLE),
         (cell(first, "ignored") == "YES", IGNORED),
         (cell(first, "comment") == "disabled", INVALID),
@@ -147,6 +164,9 @@ mod tests {
             row(r"name=i ordinal=2 expression=concat(`b`,\'x\')"),
             row("name=i ordinal=1 column_name=a sub_part=8 collation=D non_unique=0 is_visible=NO"),
         ];
-        assert_eq!(index("i", &by_name(&rows)["i"]), "UNIQUE KEY `i` (`a`(8) DESC, (concat(`b`,'x'))) INVISIBLE");
+        assert_eq!(
+            index("i", &by_name(&rows)["i"], "InnoDB"),
+            "UNIQUE KEY `i` (`a`(8) DESC, (concat(`b`,'x'))) INVISIBLE"
+        );
     }
 }

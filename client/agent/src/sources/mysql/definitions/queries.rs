@@ -37,7 +37,7 @@ pub(super) fn all(server: &Server, database: &str, batch: &[Name]) -> Vec<Query>
         REFERENCED_TABLE_NAME, REFERENCED_COLUMN_NAME";
     let keys = select(keys, "KEY_COLUMN_USAGE", "TABLE_SCHEMA") + " AND REFERENCED_TABLE_NAME IS NOT NULL";
     let mut queries = vec![
-        Query { sql: select("ENGINE", "TABLES", "TABLE_SCHEMA"), part: |table| &mut table.storage },
+        Query { sql: select("ENGINE, TABLE_TYPE", "TABLES", "TABLE_SCHEMA"), part: |table| &mut table.storage },
         Query { sql: select(&indexes, "STATISTICS", "TABLE_SCHEMA"), part: |table| &mut table.indexes },
         Query {
             sql: select(rules, "REFERENTIAL_CONSTRAINTS", "CONSTRAINT_SCHEMA"),
