@@ -188,8 +188,10 @@ impl Transition<'_> {
         }
         let before = self.state.collectors.get(name.as_str());
         let all_targets = union(before.and_then(|before| before.all_targets.as_ref()).unwrap_or(target), target);
-        // Repeating a statement starts a new run, but leaves no gap in the table.
-        if definition.interval_ms == 0 || before.and_then(|before| before.definition.as_ref()) != Some(&definition) {
+        // Repeating a statement, or changing only its times, starts a new run but leaves no gap in the table.
+        let CollectorDefinition { interval_ms, timeout_ms, .. } = definition;
+        let is_same = |old: CollectorDefinition| CollectorDefinition { interval_ms, timeout_ms, ..old } == definition;
+        if interval_ms == 0 || !before.and_then(|before| before.definition.clone()).is_some_and(is_same) {
             self.remove_table(&name);
         }
         let collector = Collector {

@@ -14,6 +14,9 @@ impl Transition<'_> {
                  remove the node"
             ));
         }
+        if self.state.collector(name.as_str()).is_some() {
+            return Err(format!("cluster_{name} belongs to a collector; use DROP COLLECTOR {name}"));
+        }
         match self.remove_table(name) {
             true => Ok(true),
             false if if_exists => Ok(false),

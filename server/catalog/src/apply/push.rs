@@ -287,6 +287,8 @@ impl State {
         let is_status = |schema: &TableSchema| schema.position(STATUS).is_some();
         if let Some(table) = known.filter(|_| is_status(&pushed.schema))
             && !is_status(&table.schema)
+            // The servers of one collector can have different columns, and answer in any order.
+            && self.collector(name.as_str()).is_none()
             && table.snapshots.keys().any(|other| other != node)
         {
             return Err(refusal(name, RefusalCode::StatusColumn, &[]));

@@ -46,8 +46,13 @@ fn results(log: &mut Recorder) {
     log.push("a", first.clone());
     log.push("b", one("c", 1));
     assert_eq!(publishers(log), ["a"], "only results are accepted");
-    define(log, |_| {});
-    assert_eq!(publishers(log), ["a"], "an equal definition keeps the rows");
+    let result = define(log, |definition| definition.interval_ms += 1);
+    assert_eq!(publishers(log), ["a"], "an equal query keeps the rows");
+    let schema = TableSchema::of("c", &[("status", DataType::Int64, &result_comment(log.state.revision))]).unwrap();
+    log.push("b", TableSnapshot { schema: schema.into(), ..result });
+    assert_eq!(publishers(log), ["a", "b"], "only some nodes may have a column named status");
+    define(log, |definition| definition.database = "other".into());
+    assert!(publishers(log).is_empty());
     let once = define(log, |definition| definition.interval_ms = 0);
     log.push("a", first);
     log.push("b", once.clone());

@@ -59,6 +59,11 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
         let why = format!("unknown table {shown}; it will be created when its first row is pushed{remedy}");
         return Error::Unknown(Named::Table, why);
     }
+    let is_collector = view.state.collector(bare).is_some() && view.may_read(schema, name).is_ok();
+    if schema == DEFAULT_SCHEMA && is_collector && cluster_table(name).is_some() {
+        let why = format!("unknown table {shown}; its collector has no result yet: see inspection.collector_nodes");
+        return Error::Unknown(Named::Table, why);
+    }
     let current = current_schema(&view.session);
     let exact = built_in_table(name).or_else(|| view.has_table(DEFAULT_SCHEMA, name).then(|| name.to_owned()));
     let exact = exact.map(|own| if own.contains('.') { own } else { qualified(DEFAULT_SCHEMA, &own, current) });

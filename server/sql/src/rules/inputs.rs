@@ -14,6 +14,7 @@ use crate::Error;
 use crate::plan::{first_analysis, named_tables};
 use crate::statement::Select;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
+use crate::tables::collectors::lacks_result;
 use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::inspection;
 use crate::tables::read_context::{ReadContext, Reads};
@@ -105,6 +106,9 @@ impl Inputs {
         let dropped = |name: &str| {
             (!exists(name) && !is_built_in(name)).then(|| match self.local.contains(name) {
                 true => format!("view or table {name} no longer exists; create it again, or change the rule"),
+                false if state.collector(name).is_some() => {
+                    format!("collector {name} has no result; see inspection.collector_nodes")
+                }
                 false => {
                     format!("{CLUSTER_PREFIX}{name} was dropped or has expired; push it again, or change the rule")
                 }
@@ -136,7 +140,9 @@ impl Inputs {
     pub(super) fn is_stale(&self, state: &State, row: &RuleRow) -> bool {
         let tables = || self.current.iter().chain(&self.sampled).chain(&self.indirect);
         let tables = || tables().filter(|table| *table != nodes::TABLE.name);
-        let is_stale = |node: &Node| tables().any(|table| node.status_of(Some(table)) != NodeStatus::Up);
+        let is_stale = |node: &Node| {
+            tables().any(|table| node.status_of(Some(table)) != NodeStatus::Up || lacks_result(state, table, node))
+        };
         if !row.node_id.is_empty() {
             let node = NodeKey::parse(&row.node_type, &row.node_id).ok().and_then(|key| state.nodes.get(&key));
             return node.is_some_and(|node| node.status != NodeStatus::Removed && is_stale(node));

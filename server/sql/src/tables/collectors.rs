@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use unum_catalog::collectors::is_target;
 use unum_catalog::{Node, NodeStatus, State, pushed_rows, reworded};
-use unum_proto::model::{NodeKey, ValueRef};
+use unum_proto::model::{NodeDescription, NodeKey, TableName, ValueRef};
 use unum_proto::schemas::SOURCES;
 use unum_proto::schemas::collectors::{CAPABILITY, RUNS};
 use unum_proto::stored::{Collector, CollectorDefinition};
@@ -59,11 +59,15 @@ impl Run {
     }
 }
 
+fn takes_part(collector: &Collector, node: &Node) -> bool {
+    is_target(collector, &node.description.key)
+        && node.status != NodeStatus::Removed
+        && !node.description.labels.contains_key(NodeDescription::RETIRED_LABEL)
+}
+
 /// The run of each target node.
 pub fn runs<'a>(state: &'a State, name: &'a str, collector: &'a Collector) -> impl Iterator<Item = (&'a NodeKey, Run)> {
-    let targets =
-        state.nodes.iter().filter(|(key, node)| node.status != NodeStatus::Removed && is_target(collector, key));
-    targets.map(move |(key, node)| {
+    state.nodes.iter().filter(|(_, node)| takes_part(collector, node)).map(move |(key, node)| {
         let run = match node.status {
             NodeStatus::Up => reported(state, node, name, collector).unwrap_or_else(|| unreported(state, key)),
             status => Run::without_result(RunState::Down, format!("the node is {}; check its agent", status.as_str())),
@@ -72,13 +76,21 @@ pub fn runs<'a>(state: &'a State, name: &'a str, collector: &'a Collector) -> im
     })
 }
 
+/// Whether `table` belongs to a collector, and lacks the result that this node owes it.
+pub(crate) fn lacks_result(state: &State, table: &str, node: &Node) -> bool {
+    let Some(collector) = state.collector(table).filter(|collector| takes_part(collector, node)) else { return false };
+    let stored = table.parse::<TableName>().ok().and_then(|name| state.tables.get(&name));
+    stored.is_none_or(|stored| !stored.snapshots.contains_key(&node.description.key))
+        && reported(state, node, table, collector).is_none_or(|run| run.state != RunState::Skipped)
+}
+
 fn reported(state: &State, node: &Node, name: &str, collector: &Collector) -> Option<Run> {
     if node.status_of(Some(RUNS.name)) != NodeStatus::Up {
         return None;
     }
-    let columns = ["definition_id", "state", "rows", "duration_s", "message"];
+    let columns = ["definition_id", "state", "rows", "duration_s", "message", "is_slowed", "interval_s"];
     let mut runs = pushed_rows::rows(state, &node.description.key, RUNS.name, columns);
-    let [_, outcome, rows, duration_s, message] =
+    let [_, outcome, rows, duration_s, message, is_slowed, interval_s] =
         runs.find(|run| run[0] == ValueRef::UInt64(collector.definition_id))?;
     let mut run = Run {
         state: match outcome {
@@ -90,6 +102,13 @@ fn reported(state: &State, node: &Node, name: &str, collector: &Collector) -> Op
         rows: if let ValueRef::UInt64(rows) = rows { Some(rows) } else { None },
         duration_s: if let ValueRef::Float64(seconds) = duration_s { Some(seconds) } else { None },
     };
+    if let (ValueRef::Bool(true), ValueRef::Float64(seconds)) = (is_slowed, interval_s) {
+        let delay = format!("to limit the load, it runs only every {seconds:.0} s");
+        run.message = Some(run.message.map_or(delay.clone(), |message| format!("{message}; {delay}")));
+    }
+    if run.state == RunState::Skipped {
+        run.message = Some("the server is configured as a replica; see cluster_replication".into());
+    }
     // The cluster may have rejected the result, for example for its quota.
     if run.state == RunState::Ok
         && let Some(refusal) = state.problems_of(node).iter().find(|refusal| refusal.table == name)

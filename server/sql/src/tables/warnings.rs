@@ -11,10 +11,11 @@ use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
 use unum_proto::model::{CLUSTER_PREFIX, DataType, Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::SOURCES;
 
+use super::collectors::lacks_result;
 use super::read_context::{ReadContext, Reads, Source};
 use super::scan::TableScan;
 use crate::mysql::warnings::coded;
-use crate::syntax::names::cluster_table;
+use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 
 /// The maximum number of warnings that suggest `cluster_T` instead of `T`. It leaves room for the warnings about node
 /// status.
@@ -94,6 +95,25 @@ impl ReadContext {
             coded(Diagnostic::new(DiagnosticCode::LocalTableEmpty, message).with_hint(hint).with_table(name))
         };
         names.into_iter().take(LOCAL_TABLE_WARNINGS_MAX).map(warning).collect()
+    }
+
+    /// A warning if collectors' tables lack the results of some nodes, and how many of those are in none of the tables.
+    pub(super) fn missing_results(&self, tables: &[(&str, &str)]) -> Option<(String, u32)> {
+        let (mut first, mut missing) = (None, BTreeSet::new());
+        let names =
+            tables.iter().filter(|(schema, _)| *schema == DEFAULT_SCHEMA).filter_map(|(_, name)| cluster_table(name));
+        for name in names.filter(|name| self.state.collector(name).is_some()) {
+            for (key, _) in self.state.nodes.iter().filter(|(_, node)| lacks_result(&self.state, name, node)) {
+                first.get_or_insert((name, key));
+                missing.insert(key);
+            }
+        }
+        let (name, node) = first?;
+        let more = if missing.len() > 1 { format!(" (and {} more)", missing.len() - 1) } else { String::new() };
+        let message = format!("{CLUSTER_PREFIX}{name} has no result from node {node}{more}");
+        let warning = Diagnostic::new(DiagnosticCode::TableStale, message).with_hint("see inspection.collector_nodes");
+        let uncounted = missing.difference(&self.nodes_of(tables.iter().copied())).count();
+        Some((coded(warning.with_table(name).with_node(node)), uncounted as u32))
     }
 
     /// A node's status in a result from these tables: `Stale` if it declared one of them out of date.

@@ -55,6 +55,32 @@ async fn collector_follows_a_leader_kill_a_restart_a_new_node_and_a_promotion() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn node_without_a_result_is_reported_and_resolves_no_finding() -> Result<()> {
+    let Some(database) = server(Kind::Postgres, &[]).await? else { return Ok(()) };
+    database.query("CREATE ROLE stranger LOGIN")?;
+    let nodes = [("a", OPT_IN), ("b", "collector = { user = 'stranger' }")];
+    let mut monitor =
+        Monitor::start(&nodes.map(|(id, more)| entry(id, Kind::Postgres, &database, more)).concat()).await?;
+    monitor.expect("SELECT COUNT(capabilities) FROM cluster_sources", "2").await;
+    let rule = "CREATE RULE r SEVERITY WARNING AS SELECT node_type, node_id, 'n' AS item, n AS value, 0 AS reference FROM cluster_c";
+    for sql in [&create("", "SELECT 1 AS n"), rule, "CREATE SAMPLE"] {
+        monitor.client.query(sql).await?;
+    }
+    let findings = "SELECT node_id, state FROM inspection.findings WHERE rule = 'r' ORDER BY 1";
+    monitor.expect(findings, "a firing\nb firing").await;
+
+    for sql in [&create("", "SELECT n FROM shop.t"), "CREATE SAMPLE"] {
+        monitor.client.query(sql).await?;
+    }
+    monitor.expect(findings, "a firing\nb unknown").await;
+    assert!(monitor.text("DROP TABLE cluster_c").await.contains("use DROP COLLECTOR"));
+    let result = monitor.client.query(ROWS).await?;
+    assert_eq!((result.nodes_up, result.nodes_total), (1, 2));
+    assert!(result.warnings.concat().contains("no result from node db/b"), "{:?}", result.warnings);
+    monitor.finish()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn reader_sees_no_result_now_or_in_history() -> Result<()> {
     let Some(database) = server(Kind::Postgres, &[]).await? else { return Ok(()) };
     let (cluster, authority) = Cluster::start_secured(1).await?;
@@ -82,7 +108,7 @@ async fn reader_sees_no_result_now_or_in_history() -> Result<()> {
     }
     root.query("DROP COLLECTOR c").await?;
     let past = "SELECT DISTINCT a FROM history.c";
-    for sql in [past, "SELECT a FROM cluster_c AS OF TIMESTAMP NOW()"] {
+    for sql in [past, "SELECT a FROM cluster_c AS OF TIMESTAMP NOW(6)"] {
         assert_denied(sql, reader.query(sql).await);
     }
     root.query("GRANT SELECT ON cluster_c TO ann").await?;

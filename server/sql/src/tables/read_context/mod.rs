@@ -59,7 +59,7 @@ pub struct ReadContext {
 pub struct Coverage {
     /// How many of `nodes_total` are up.
     pub nodes_up: u32,
-    /// Nodes with rows in the tables that were read.
+    /// Nodes with rows in the tables that were read, and those that owe a collector its result.
     pub nodes_total: u32,
     /// Warnings about the result, such as stale nodes.
     pub warnings: Vec<String>,
@@ -317,10 +317,12 @@ impl ReadContext {
         let findings = self.finding_warnings(tables).into_iter();
         warnings.extend(findings.map(|message| coded(Diagnostic::new(DiagnosticCode::FindingsIncomplete, message))));
         warnings.extend(self.overdue_warnings(tables));
+        let (missing, uncounted) = self.missing_results(tables).unzip();
+        warnings.extend(missing);
         if nodes_up != nodes_total {
             warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));
         }
-        Coverage { nodes_up, nodes_total, warnings }
+        Coverage { nodes_up, nodes_total: nodes_total + uncounted.unwrap_or(0), warnings }
     }
 
     fn nodes_read(&self, tables: &[(&str, &str)]) -> (u32, u32) {
