@@ -153,6 +153,11 @@ impl Http {
         Self { base, reads_profiles: true, ..self }
     }
 
+    /// Lowers the timeout of each request to `limit`.
+    pub(super) fn within(self, limit: Duration) -> Self {
+        Self { timeout: self.timeout.min(limit), ..self }
+    }
+
     async fn metered<T>(&self, step: impl Future<Output = T>) -> T {
         if self.reads_profiles { timed(step).await } else { step.await }
     }

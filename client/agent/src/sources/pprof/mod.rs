@@ -7,6 +7,7 @@ mod profile;
 mod tests;
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use unum_proto::model::TableSnapshot;
@@ -23,6 +24,9 @@ pub(crate) const KIND: &str = "pprof";
 
 const TABLE: &str = MEMORY_CONSUMERS.name;
 
+/// A source with other tables waits for a profile for half of its interval, or for this time if that is longer.
+const WAIT_MIN: Duration = Duration::from_secs(2);
+
 /// Reads `memory_consumers` from a Go program.
 #[derive(Debug)]
 pub(super) struct Heap {
@@ -34,8 +38,10 @@ pub(super) struct Heap {
 
 impl Heap {
     pub(super) fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
-        let is_expected = AtomicBool::new(context.options().is_pprof);
-        Ok(Self { http: Http::new(spec)?.for_profiles("/debug/pprof"), context, is_expected })
+        let is_pprof = context.options().is_pprof;
+        let limit = if is_pprof { spec.timeout } else { (spec.interval / 2).max(WAIT_MIN) };
+        let http = Http::new(spec)?.for_profiles("/debug/pprof").within(limit);
+        Ok(Self { http, context, is_expected: AtomicBool::new(is_pprof) })
     }
 
     /// Call this last in a poll. It first hands the finished tables to the runtime, in case the request hangs.
@@ -55,7 +61,8 @@ impl Heap {
     }
 
     async fn read(&self) -> Result<TableSnapshot, Missing> {
-        let missing = |why: String| Missing::new(TABLE, why, "check that the program serves /debug/pprof/heap");
+        let missing =
+            |why: String| Missing::new(TABLE, why, "check that the program is running and serves /debug/pprof/heap");
         // The URL's parameters are not sent, because `gc=1` would force a garbage collection.
         let answer = self.http.get("/heap").await.map_err(missing)?;
         answer.ok().map_err(missing)?;
