@@ -82,6 +82,26 @@ impl Host {
         .await
     }
 
+    async fn allows_collectors(&self, database: &Database, node_type: &str, admin: &str) -> Result<()> {
+        let rejected = self.run("database allow admin collectors", "")?;
+        let remedy = if node_type == "redis" { "cannot run collectors" } else { "pass --admin USER" };
+        ensure!(rejected.code == Some(1) && rejected.stderr.contains(remedy), "{rejected:?}");
+        if node_type == "redis" {
+            return Ok(());
+        }
+        let allow = format!("database allow admin collectors --admin {admin}");
+        self.succeeds(&allow, "")?;
+        if node_type == "postgres" {
+            database.query("DROP ROLE unum_collector")?;
+            let check = self.run("agent --check", "")?;
+            ensure!(check.code == Some(1) && check.stdout.contains("as unum_collector: FAILS"), "{check:?}");
+            self.succeeds(&allow, "")?;
+        }
+        let create = format!("CREATE COLLECTOR who ON TYPE {node_type} EVERY '1m' AS 'SELECT CURRENT_USER AS name'");
+        self.cluster.client(1)?.query(&create).await?;
+        self.awaits("SELECT 1 FROM cluster_who WHERE name LIKE 'unum_collector%'").await
+    }
+
     /// Adds the database twice: first with the unprivileged account `bare` and the script that `unum database add`
     /// prints, then with the account `admin`. Each query in `proofs` returns a row only if the granted privileges are
     /// sufficient.
@@ -134,6 +154,7 @@ impl Host {
         is_complete("admin").await?;
         self.rejects(&format!("{node_type}://unum@{address} --allow-kill"), "", "set allow_kill = true")?;
         self.allows(node_type, admin).await?;
+        self.allows_collectors(database, node_type, admin).await?;
         let mut entries = Vec::from_iter(std::fs::read_dir(state)?);
         while let Some(entry) = entries.pop() {
             let path = entry?.path();
@@ -186,11 +207,12 @@ async fn admin_leaves_closed_databases_and_schemas_to_the_user() -> Result<()> {
          CREATE FUNCTION ext.f() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'SELECT 1'",
     )?;
     let host = Host::start().await?;
-    let add = format!("database add postgres://127.0.0.1:{} --admin postgres", database.port);
+    let add = format!("database add postgres://127.0.0.1:{} --allow-collectors --admin postgres", database.port);
     let privileges = "SELECT pg_has_role('unum', 'pg_monitor', 'USAGE'), \
         has_database_privilege('unum', 'closed', 'CONNECT'), has_schema_privilege('unum', 'ext', 'USAGE')";
     let script = host.succeeds(&add, "")?;
     assert_eq!(database.query(privileges)?, "t\tf\tf");
+    assert_eq!(database.query(&privileges.replace("'unum'", "'unum_collector'"))?, "f\tf\tf");
     assert!(script.contains("GRANT CONNECT") && script.contains("GRANT USAGE"), "{script}");
     let report = host.succeeds("agent --check", "")?;
     assert!(report.contains("unavailable table_sizes") && !report.contains("missing table_sizes"), "{report}");

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::routing::{MethodRouter, get};
 use mysql_async::prelude::Queryable;
 use tokio::task::JoinSet;
-use unum_chaos_tests::harness::cluster::{Process, free_address, run, until, until_in};
+use unum_chaos_tests::harness::cluster::{Process, binary, free_address, run, until, until_in};
 use unum_chaos_tests::harness::databases::Kind;
 use unum_chaos_tests::harness::host::{sh, skip_unless};
 use unum_chaos_tests::harness::http::Http;
@@ -97,8 +97,13 @@ async fn go_heap_is_published_and_bad_profiles_block_no_other_table() -> Result<
     let problems = "SELECT node_id FROM cluster_source_problems \
         WHERE table_name = 'memory_consumers' AND is_optional AND cause LIKE '%limit%'";
     monitor.expect(problems, "large").await;
+    monitor.expect(&problems.replace("limit", "no response within 2s"), "hung").await;
     let costs = "SELECT source FROM cluster_source_costs WHERE node_id = 'program' AND collector = 'memory_consumers'";
     monitor.expect(costs, "pprof").await;
+    let file = dir.path().join("agent.toml");
+    std::fs::write(&file, http_node("absent", "pprof", &free_address()?))?;
+    let checked = run(&binary("unum")?, &["agent", "--check", "--config", file.to_str().unwrap()], "")?;
+    assert!(checked.code == Some(1) && checked.stdout.contains("FAILS"), "{checked:?}");
     monitor.finish()
 }
 

@@ -14,7 +14,7 @@ use super::{settings, warnings};
 use crate::setup::capability::Capability;
 use crate::setup::remedies;
 use crate::sources::grants::native_client;
-use crate::sources::{Reading, SourceError, accounts};
+use crate::sources::{Reading, SourceError, accounts, collector};
 
 /// The time limit for generating a grant script. It is long because finding the missing privileges visits every
 /// database of a PostgreSQL server.
@@ -62,6 +62,12 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             Ok(reading) => {
                 print(&format!("{title}: {}", reading.version.as_deref().unwrap_or("ok")))?;
                 show(&source.node, &reading, print)?;
+                if let Some(account) = &source.context.options().collector {
+                    let failure = collector::probe(&source.spec, account).await.err();
+                    failing += i32::from(failure.is_some());
+                    let outcome = failure.map_or("ok".into(), |why| format!("FAILS: {}", why.message));
+                    print(&format!("  collectors as {}: {outcome}", account.user))?;
+                }
                 if let Some(warning) = warnings::of_server(&reading) {
                     tracing::warn!("{title}: {warning}");
                 }
@@ -114,6 +120,9 @@ pub(crate) async fn read(source: &Numbered) -> Result<Reading, SourceError> {
     let mut poll = poll::run(source, &source.wanted).await?;
     if let Some(table) = poll.interrupted_at {
         return Err(format!("no answer for {table} in time; raise timeout, or omit the table from tables").into());
+    }
+    if let Some(only_table) = poll.reading.missing.first().filter(|_| source.context.options().is_pprof) {
+        return Err(only_table.to_string().into());
     }
     source.context.add_evidence(&source.program, &source.wanted, true, &mut poll.reading).await;
     Ok(poll.reading)

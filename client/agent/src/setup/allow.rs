@@ -219,7 +219,7 @@ pub async fn allow(
     }
     // The edit makes the agent reconnect, so grant first: some privileges apply only to new connections.
     let needs_account = args.capabilities.contains(&Capability::Collectors)
-        && database.node.sources[database.number].options.collector.is_none();
+        && !collectors::is_ready(&database.node, database.number).await;
     let (script, has_granted, admin) = grant(args, (&database, needs_account), program, root_process, terminal).await?;
     if !changes.is_empty() {
         file.edit(edit)?;

@@ -1,8 +1,7 @@
 //! Opts a database in to `CREATE COLLECTOR`: creates an account without privileges, and adds it to the source.
 
 use toml_edit::{InlineTable, Value};
-use unum_proto::wire::Collector;
-use unum_sdk::Error;
+use unum_sdk::{DiagnosticCode, Error};
 
 use super::add::{new_password, path_value};
 use super::administrator::{Access, Admin, Request, variable};
@@ -16,8 +15,6 @@ use crate::sources::{Kind, Secret};
 
 const PASSWORD_VARIABLE: &str = "UNUM_COLLECTOR_PASSWORD";
 
-const PROBE_TIMEOUT_MS: u64 = 5_000;
-
 /// The collectors' account, which is named after the monitoring account.
 pub(super) fn user_of(target: &Target) -> String {
     format!("{}_collector", target.user)
@@ -30,7 +27,14 @@ pub(super) fn check_kind(kind: Kind) -> Result<(), Error> {
     }
 }
 
-/// Sets the key `collector` of the source with this index, unless it has one.
+/// Whether the source with this index has a working account.
+pub(super) async fn is_ready(node: &NodeSpec, number: usize) -> bool {
+    let source = &node.sources[number];
+    let Some(account) = &source.options.collector else { return false };
+    collector::probe(&source.spec, account).await.is_ok()
+}
+
+/// Sets the key `collector` of the source with this index, or repairs the account that an earlier call has set.
 pub(super) async fn allow(
     file: &AgentFile,
     (node, number): (&NodeSpec, usize),
@@ -38,20 +42,24 @@ pub(super) async fn allow(
     note: Print,
 ) -> Result<(), Error> {
     let source = &node.sources[number];
-    if source.options.collector.is_some() {
-        return Ok(());
-    }
     let (target, _) = Target::of_entry(source.spec.url.as_deref().unwrap_or_default())?;
     let user = user_of(&target);
     let file_name = format!("{}@{}.password", sanitize(&user), sanitize(&target.server()));
     let path = file.directory().join(&file_name);
+    let failed = |why: String| Error::Refused(format!("cannot allow collectors for {}: {why}", name(node)));
+    if let Some(account) = &source.options.collector {
+        let Err(why) = collector::probe(&source.spec, account).await else { return Ok(()) };
+        let is_saved = matches!(&account.password, Some(Secret::File(own)) if own.ends_with(&file_name));
+        if account.user != user || !is_saved || why.code != DiagnosticCode::AuthenticationFailed {
+            return Err(failed(why.message));
+        }
+    }
     let secret = InlineTable::from_iter([("file", path_value(&path)?)]);
     let value = InlineTable::from_iter([("user", Value::from(user.as_str())), ("password", secret.into())]);
     let changes = [Change::Set("collector", value.into())];
     let edit = |text: &str| changed(text, node, number, &changes);
     file.check_edit(edit)?;
 
-    let failed = |why: String| Error::Refused(format!("cannot allow collectors for {}: {why}", name(node)));
     let remedy = format!("set {PASSWORD_VARIABLE} if the account {user} exists, or pass --admin USER to create it");
     let password = match variable(PASSWORD_VARIABLE)? {
         Some(password) => password,
@@ -68,14 +76,8 @@ pub(super) async fn allow(
         }
     }
     let account = Account { user: user.clone(), password: Some(Secret::File(path)) };
-    let probe = Collector {
-        name: "probe".into(),
-        query: "SELECT 1 AS one".into(),
-        timeout_ms: PROBE_TIMEOUT_MS,
-        ..Collector::default()
-    };
-    if let Err(why) = collector::run(&source.spec, &account, &probe).await {
-        let is_login = why.code == unum_sdk::DiagnosticCode::AuthenticationFailed;
+    if let Err(why) = collector::probe(&source.spec, &account).await {
+        let is_login = why.code == DiagnosticCode::AuthenticationFailed;
         return Err(failed(if is_login { format!("{}; {remedy}", why.message) } else { why.message }));
     }
     file.edit(edit)?;

@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use unum_chaos_tests::harness::cluster::{until, until_in};
 use unum_chaos_tests::harness::databases::{Database, Kind};
 
+use super::create;
 use crate::source_values::Monitor;
 
 /// Queries and a part of their errors.
@@ -51,17 +52,24 @@ pub(super) async fn check(monitor: &Monitor, kind: Kind, database: &Database) ->
         ends(query, "failed", message).await?;
     }
     assert_eq!(database.query("SELECT n FROM shop.t")?, "1");
+    assert!(monitor.text("SELECT * FROM cluster_c").await.contains("its collector has no result yet"));
     let try_lock = pick("SELECT pg_try_advisory_lock(7)::int AS a", "SELECT GET_LOCK('l', 0) AS a");
     ends(try_lock, "ok", "").await?;
     assert_eq!(database.query(try_lock)?, "1");
 
-    monitor.collect("EVERY '1h'", "SELECT n FROM shop.t", "ok", "").await?;
-    let _holder =
-        database.begin(pick("BEGIN; LOCK shop.t; SELECT pg_sleep(60)", "LOCK TABLE shop.t WRITE; DO SLEEP(60)"))?;
     let sleepers = pick(
         "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'",
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'",
     );
+    let slow = create("TIMEOUT '30s'", pick("SELECT pg_sleep(60)", "SELECT SLEEP(60) AS a"));
+    monitor.client.query(slow.trim_end_matches("WAIT")).await?;
+    until("the query runs", async || returns(sleepers, "1")).await?;
+    monitor.client.query("DROP COLLECTOR c").await?;
+    until_in(Duration::from_secs(15), "the query is cancelled", async || returns(sessions, "0")).await?;
+
+    monitor.collect("EVERY '1h'", "SELECT n FROM shop.t", "ok", "").await?;
+    let _holder =
+        database.begin(pick("BEGIN; LOCK shop.t; SELECT pg_sleep(60)", "LOCK TABLE shop.t WRITE; DO SLEEP(60)"))?;
     until("the table is locked", async || returns(sleepers, "1")).await?;
     monitor.collect("EVERY '1h'", "SELECT n FROM shop.t", "failed", "timeout").await?;
     until_in(Duration::from_secs(2), "the waiting session has ended", async || returns(sessions, "0")).await?;

@@ -83,11 +83,15 @@ pub(super) async fn of_each_type(monitor: &Monitor, kind: Kind, database: &Datab
     };
     let query =
         format!("SELECT n, 1234.50 AS price, 'it''s é' AS words, {own}, '' AS blank, NULL AS absent FROM shop.t");
-    compare(monitor, kind, database, &format!("{query};")).await?;
+    compare(monitor, kind, database, &format!("{query}; -- a; b")).await?;
     compare(monitor, kind, database, &format!("{query} WHERE n < 0 -- no rows")).await?;
     let types = "SELECT data_type FROM information_schema.columns WHERE table_name = 'cluster_c' \
                  ORDER BY ordinal_position LIMIT 4";
     assert_eq!(monitor.text(types).await, "bigint\ndouble\ntext\ntimestamp");
+    if kind != Kind::Postgres {
+        let truncated = "SELECT LENGTH(GROUP_CONCAT(REPEAT(n, 2000000))) AS n FROM shop.t";
+        monitor.collect("", truncated, "ok", "was cut by").await?;
+    }
     monitor.collect("", &format!("SELECT {unrepresentable} AS at"), "ok", "cast it to text").await
 }
 

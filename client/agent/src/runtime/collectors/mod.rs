@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
 use unum_proto::wire::{Collector, CollectorSet};
 use unum_sdk::DiagnosticCode;
 
@@ -15,7 +16,7 @@ use super::feed::Feeder;
 use super::poll::Numbered;
 use super::push_loop::Node;
 use super::update::{FeedUpdate, Outage};
-use crate::sources::collector::{self, Account, Failure};
+use crate::sources::collector::{self, Account, Answer, Failure};
 use crate::sources::{SourceSpec, now_us};
 
 /// The pause before a result is pushed again.
@@ -49,32 +50,55 @@ impl Runner {
             };
             tokio::select! {
                 biased;
-                Some(set) = sets.next() => {
-                    let withdrawn = self.schedule.update(set.collectors);
-                    if set.reports_runs {
-                        self.push(FeedUpdate { withdrawn, ..FeedUpdate::default() }, None).await;
-                    }
-                }
-                collector = due => self.run(collector).await,
+                Some(set) = sets.next() => self.adopt(set).await,
+                collector = due => self.run(collector, &mut sets).await,
             }
         }
     }
 
-    async fn run(&mut self, collector: Collector) {
-        let (spec, account, name) = (self.spec.clone(), self.account.clone(), collector.name.clone());
-        let began = Instant::now();
+    async fn adopt(&mut self, set: CollectorSet) {
+        let withdrawn = self.schedule.update(set.collectors);
+        if set.reports_runs {
+            self.push(FeedUpdate { withdrawn, ..FeedUpdate::default() }, None).await;
+        }
+    }
+
+    /// Cancels the run if its definition ends meanwhile.
+    async fn run(&mut self, collector: Collector, sets: &mut BoxStream<'static, CollectorSet>) {
+        let (began, stop, mut newest) = (Instant::now(), CancellationToken::new(), None);
+        let (spec, account, own, stopped) = (self.spec.clone(), self.account.clone(), collector.clone(), stop.clone());
         // A separate task contains a driver's panic, and still cancels the query if the node stops.
-        let result = tokio::spawn(async move { collector::run(&spec, &account, &collector).await }).await;
-        let result = result.unwrap_or_else(|error| Err(Failure::new(DiagnosticCode::Internal, error.to_string())));
+        let mut task = tokio::spawn(async move { collector::run(&spec, &account, &own, &stopped).await });
+        let _guard = stop.clone().drop_guard();
+        let result = loop {
+            tokio::select! {
+                result = &mut task => break result,
+                Some(set) = sets.next() => if !newest.insert(set).collectors.contains(&collector) {
+                    stop.cancel();
+                },
+            }
+        };
+        if !stop.is_cancelled() {
+            let result = result.unwrap_or_else(|error| Err(Failure::new(DiagnosticCode::Internal, error.to_string())));
+            self.publish(collector.name, began, result).await;
+        }
+        if let Some(set) = newest {
+            self.adopt(set).await;
+        }
+    }
+
+    async fn publish(&mut self, name: String, began: Instant, result: Result<Answer, Failure>) {
+        let has_login_failed = result.as_ref().is_err_and(|failure| failure.is_at_login);
         let (state, problem, table) = match result {
             Ok(mut answer) => {
                 let loss = answer.loss.take().map(|loss| (DiagnosticCode::InvalidValue, loss));
                 (if answer.is_skipped { "skipped" } else { "ok" }, loss, answer.into_table())
             }
-            Err(Failure { code, message }) => ("failed", Some((code, message)), None),
+            Err(Failure { code, message, .. }) => ("failed", Some((code, message)), None),
         };
         let rows = table.as_ref().map(|table| table.rows.len() as u64);
-        self.schedule.record(&name, Run { began, took: began.elapsed(), ended_at_us: now_us(), state, rows, problem });
+        let run = Run { began, took: began.elapsed(), ended_at_us: now_us(), state, rows, problem, has_login_failed };
+        self.schedule.record(&name, run);
         // The database's error can quote data, and more users can read this text.
         let why = "the collector has no current result; see inspection.collector_nodes".to_owned();
         let outage = table.is_none().then_some(Outage { table: name, why, since: None });

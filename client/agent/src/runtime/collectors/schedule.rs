@@ -15,6 +15,9 @@ const SHARE_MAX: f64 = 0.05;
 /// The longest delay of a first run. It spreads the nodes of a fleet, but `WAIT` has to wait for it.
 const JITTER_MAX: Duration = Duration::from_millis(500);
 
+/// The longest interval after a failed login, such as when the agent starts before its database.
+const LOGIN_RETRY: Duration = Duration::from_secs(60);
+
 const MESSAGE_BYTES_MAX: usize = 1_000;
 
 #[derive(Debug)]
@@ -25,6 +28,7 @@ pub(super) struct Run {
     pub state: &'static str,
     pub rows: Option<u64>,
     pub problem: Option<(DiagnosticCode, String)>,
+    pub has_login_failed: bool,
 }
 
 #[derive(Debug)]
@@ -35,10 +39,11 @@ struct Entry {
 }
 
 impl Entry {
-    /// The defined interval and the last run, if the collector repeats.
+    /// The wanted interval and the last run, if the collector repeats.
     fn cycle(&self) -> Option<(Duration, &Run)> {
-        let interval_ms = self.collector.interval_ms;
-        self.last.as_ref().filter(|_| interval_ms > 0).map(|last| (Duration::from_millis(interval_ms), last))
+        let defined = Duration::from_millis(self.collector.interval_ms);
+        let last = self.last.as_ref().filter(|_| !defined.is_zero())?;
+        Some((if last.has_login_failed { defined.min(LOGIN_RETRY) } else { defined }, last))
     }
 
     /// The interval at which it uses at most `share` of a connection's time.
@@ -141,7 +146,10 @@ mod tests {
         schedule.update(collectors.clone());
         for &(name, _, took_ms) in runs {
             let (began, took) = (Instant::now(), Duration::from_millis(took_ms));
-            schedule.record(name, Run { began, took, ended_at_us: 0, state: "ok", rows: None, problem: None });
+            schedule.record(
+                name,
+                Run { began, took, ended_at_us: 0, state: "ok", rows: None, problem: None, has_login_failed: false },
+            );
         }
         (schedule, collectors)
     }
@@ -154,6 +162,15 @@ mod tests {
         assert_eq!(Vec::from_iter(intervals.map(|interval| interval.as_secs_f64().round())), [10.0, 100.0, 1_500.0]);
         let is_slowed = schedule.table().rows.into_iter().map(|mut row| row.pop().unwrap());
         assert_eq!(Vec::from_iter(is_slowed), [false, true, true].map(Value::Bool));
+    }
+
+    #[test]
+    fn failed_login_is_retried_before_a_long_interval_ends() {
+        let (mut schedule, _) = after_runs(&[("a", 3_600_000, 10)]);
+        let is_soon = |schedule: &Schedule| schedule.next().unwrap().0 < Instant::now() + 2 * LOGIN_RETRY;
+        assert!(!is_soon(&schedule));
+        schedule.entries.get_mut("a").unwrap().last.as_mut().unwrap().has_login_failed = true;
+        assert!(is_soon(&schedule));
     }
 
     #[test]

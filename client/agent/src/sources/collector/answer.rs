@@ -21,7 +21,7 @@ pub(crate) struct Answer {
     bytes: usize,
     /// Whether the query did not run, because the server is not a primary.
     pub is_skipped: bool,
-    /// Describes the first value that its column's type cannot hold.
+    /// Why the result may be inexact, such as a value that its column's type cannot hold.
     pub loss: Option<String>,
 }
 
@@ -81,7 +81,8 @@ impl Answer {
 fn schema(collector: &Collector, described: Vec<(String, DataType)>) -> Result<TableSchema, Failure> {
     let mut columns: Vec<Column> = Vec::new();
     for (original, data_type) in described {
-        let refused = |why: &str| Failure::invalid(format!("the column name {original:?} is {why}; rename it with AS"));
+        let refused =
+            |why: &str| Failure::invalid(format!("the column name {original:?} is {why}; select it AS another name"));
         // The columns of a SHOW cannot be renamed.
         let name = original.to_ascii_lowercase().replace([' ', '.'], "_");
         if PROVENANCE_COLUMNS.contains(&name.as_str()) {
@@ -90,7 +91,7 @@ fn schema(collector: &Collector, described: Vec<(String, DataType)>) -> Result<T
         if columns.iter().any(|column| column.name.as_str() == name) {
             return Err(refused("repeated"));
         }
-        let name = name.parse().map_err(|_| refused("not an identifier"))?;
+        let name = name.parse().map_err(|_| refused("not an identifier (a letter, then a-z, 0-9 or _)"))?;
         let comment = if columns.is_empty() { result_comment(collector.definition_id) } else { String::new() };
         columns.push(Column { name, data_type, nullable: true, comment });
     }

@@ -9,6 +9,7 @@ mod answer;
 use std::time::Duration;
 
 use serde::Deserialize;
+use tokio_util::sync::CancellationToken;
 use unum_proto::wire::Collector;
 use unum_sdk::DiagnosticCode;
 
@@ -23,6 +24,8 @@ pub(super) const SERVER_GRACE: Duration = Duration::from_millis(500);
 /// The time limit of cancelling a query, and of logging out.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
+const PROBE_TIMEOUT_MS: u64 = 5_000;
+
 /// The `collector` key of a source.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -36,11 +39,13 @@ pub(crate) struct Account {
 pub(crate) struct Failure {
     pub code: DiagnosticCode,
     pub message: String,
+    /// Whether the run ended before its query, so that a retry costs the database little.
+    pub is_at_login: bool,
 }
 
 impl Failure {
     pub(crate) fn new(code: DiagnosticCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), is_at_login: false }
     }
 
     pub(super) fn invalid(message: impl Into<String>) -> Self {
@@ -85,6 +90,30 @@ pub(super) async fn within<T>(
     })
 }
 
+/// Runs the step that opens the session.
+pub(super) async fn logging_in<T>(
+    spec: &SourceSpec,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    within(spec.timeout, "the login", work).await.map_err(|failure| Failure { is_at_login: true, ..failure })
+}
+
+/// Runs the query until its timeout, which `stop` brings forward.
+pub(super) async fn querying(
+    collector: &Collector,
+    stop: &CancellationToken,
+    work: impl Future<Output = Result<Answer, Failure>>,
+) -> Result<Answer, Failure> {
+    let limit = Duration::from_millis(collector.timeout_ms);
+    tokio::time::timeout(limit, stop.run_until_cancelled(work)).await.ok().flatten().unwrap_or_else(|| {
+        let why = format!(
+            "the query did not finish within {}; simplify it, or raise TIMEOUT",
+            humantime::format_duration(limit)
+        );
+        Err(Failure::new(DiagnosticCode::Timeout, why))
+    })
+}
+
 /// Whether the text is a `SHOW`. Fails unless it is that or a query.
 pub(super) fn is_show(sql: &str, dialect: Dialect) -> Result<bool, Failure> {
     // `without_literals` removes comments, but keeps hints.
@@ -97,11 +126,23 @@ pub(super) fn is_show(sql: &str, dialect: Dialect) -> Result<bool, Failure> {
     }
 }
 
-/// Runs a collector once. Dropping the future skips the cancellation, so let it finish; each step has a time limit.
-pub(crate) async fn run(spec: &SourceSpec, account: &Account, collector: &Collector) -> Result<Answer, Failure> {
+/// Runs a collector once. Dropping the future skips the cancellation, so use `stop` instead; each step has a time limit.
+pub(crate) async fn run(
+    spec: &SourceSpec,
+    account: &Account,
+    collector: &Collector,
+    stop: &CancellationToken,
+) -> Result<Answer, Failure> {
     match spec.kind {
-        Kind::Mysql => mysql::collector::run(spec, account, collector).await,
-        Kind::Postgres => postgres::collector::run(spec, account, collector).await,
+        Kind::Mysql => mysql::collector::run(spec, account, collector, stop).await,
+        Kind::Postgres => postgres::collector::run(spec, account, collector, stop).await,
         kind => Err(Failure::invalid(format!("a {kind} source cannot run collectors"))),
     }
+}
+
+/// Checks that collectors can run under this account.
+pub(crate) async fn probe(spec: &SourceSpec, account: &Account) -> Result<(), Failure> {
+    let (name, query) = ("probe".into(), "SELECT 1 AS one".into());
+    let collector = Collector { name, query, timeout_ms: PROBE_TIMEOUT_MS, ..Collector::default() };
+    run(spec, account, &collector, &CancellationToken::new()).await.map(drop)
 }

@@ -7,6 +7,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Column, Conn, Error, IoError, Value};
 use mysql_common::proto::codec::error::PacketCodecError;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use tokio_util::sync::CancellationToken;
 use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::wire::Collector;
 use unum_sdk::DataType;
@@ -18,10 +19,13 @@ use super::grants::granted;
 use super::replication::upstreams;
 use super::session::{Session, identifier, one};
 use crate::sources::SourceSpec;
-use crate::sources::collector::{Account, Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, within};
+use crate::sources::collector::{
+    Account, Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, logging_in, querying, within,
+};
 use crate::sources::redact::Dialect;
 
 const ER_NO_SUCH_THREAD: u16 = 1094;
+const DEPRECATIONS: [u32; 2] = [1287, 1681];
 const BINARY_CHARSET: u16 = 63;
 
 /// The largest packet that the driver buffers. Numbers take more space as text than in a stored row.
@@ -46,19 +50,19 @@ pub(in crate::sources) async fn run(
     spec: &SourceSpec,
     account: &Account,
     collector: &Collector,
+    stop: &CancellationToken,
 ) -> Result<Answer, Failure> {
     check(&collector.query)?;
     let own = with_account(spec, account)?;
-    let (is_skipped, mut conn) = within(spec.timeout, "the login", async {
+    let (is_skipped, mut conn) = logging_in(spec, async {
         let is_skipped = collector.primary_only && is_replica(spec).await?;
         let mut conn = connect(&own).await?;
         prepare_session(&mut conn, account, collector).await?;
         Ok((is_skipped, conn))
     })
     .await?;
-    let limit = Duration::from_millis(collector.timeout_ms);
     let mut is_running = true;
-    match within(limit, "the query", query(&mut conn, collector, (spec.rows_max, is_skipped), &mut is_running)).await {
+    match querying(collector, stop, query(&mut conn, collector, (spec.rows_max, is_skipped), &mut is_running)).await {
         Err(failure) if is_running => {
             Err(failure.after_cancel(within(CLOSE_TIMEOUT, "KILL", kill(&own, conn.id())).await))
         }
@@ -156,6 +160,13 @@ async fn query(
             Some(Value::Bytes(bytes)) => Some(bytes.as_slice()),
             _ => None,
         }))?;
+    }
+    // The server reports a truncated value or result only with a warning.
+    if conn.get_warnings() > 0 {
+        let warnings: Vec<(String, u32, Vec<u8>)> = conn.query("SHOW WARNINGS LIMIT 64").await.map_err(&mut failed)?;
+        let warning = warnings.iter().find(|(level, code, _)| level != "Note" && !DEPRECATIONS.contains(code));
+        answer.loss =
+            warning.map(|(.., text)| format!("the server warns: {}", String::from_utf8_lossy(text))).or(answer.loss);
     }
     Ok(answer)
 }

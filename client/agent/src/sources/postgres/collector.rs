@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::TryStreamExt;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, NoTls};
+use tokio_util::sync::CancellationToken;
 use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::wire::Collector;
 use unum_sdk::{DataType, DiagnosticCode};
@@ -13,8 +14,10 @@ use unum_sdk::{DataType, DiagnosticCode};
 use super::login::Login;
 use super::session::Session;
 use crate::sources::SourceSpec;
-use crate::sources::collector::{Account, Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, within};
-use crate::sources::redact::Dialect;
+use crate::sources::collector::{
+    Account, Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, logging_in, querying, within,
+};
+use crate::sources::redact::{Dialect, without_literals};
 use crate::sources::rows::text;
 
 /// Selects one administrative privilege of the account. A query can switch to any role of which the account is a
@@ -31,20 +34,20 @@ pub(in crate::sources) async fn run(
     spec: &SourceSpec,
     account: &Account,
     collector: &Collector,
+    stop: &CancellationToken,
 ) -> Result<Answer, Failure> {
     let is_show = is_show(&collector.query, Dialect::Postgres)?;
     let login = Login::new(spec)?.with_account(account).ok_or_else(Failure::shared_account)?;
     let database = Some(collector.database.as_str()).filter(|name| !name.is_empty());
-    let (session, privilege) = within(spec.timeout, "the login", async {
+    let (session, privilege) = logging_in(spec, async {
         let session = login.open(database, &[]).await?;
         let privilege = text(&session.rows(PRIVILEGE).await?.concat(), "privilege");
         Ok((session, privilege))
     })
     .await?;
-    let limit = Duration::from_millis(collector.timeout_ms);
     let result = match privilege {
         Some(privilege) => Err(Failure::privileged(&account.user, &privilege)),
-        None => within(limit, "the query", query(&session, collector, is_show, spec.rows_max)).await,
+        None => querying(collector, stop, query(&session, collector, is_show, spec.rows_max)).await,
     };
     let result = match result {
         Err(failure) if matches!(failure.code, DiagnosticCode::Timeout | DiagnosticCode::LimitExceeded) => {
@@ -103,8 +106,16 @@ fn bounded(query: &str, columns: usize, rows: usize) -> String {
         )
     };
     let values: Vec<_> = names.iter().map(as_text).collect();
-    let query = query.trim_end_matches(|c: char| c == ';' || c.is_whitespace());
+    let query = without_terminator(query);
     format!("SELECT {} FROM (SELECT * FROM (\n{query}\n) q({}) LIMIT {rows}) q", values.join(", "), names.join(", "))
+}
+
+/// Removes the final semicolon of one statement, and any comments after it.
+fn without_terminator(query: &str) -> &str {
+    const CANDIDATES_MAX: usize = 16;
+    let semicolons = query.rmatch_indices(';').map(|(at, _)| at).take(CANDIDATES_MAX);
+    let end = semicolons.filter(|at| without_literals(&query[..=*at], Dialect::Postgres).ends_with(';')).min();
+    query[..end.unwrap_or(query.len())].trim_end_matches(|c: char| c == ';' || c.is_whitespace())
 }
 
 fn data_type(of: &Type) -> DataType {
