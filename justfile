@@ -2,7 +2,7 @@
 verify:
     bash .ci/run
 
-# Run the tests that take too long for CI. They need what `verify` installs.
+# Run the tests that take too long for CI. CONTRIBUTING.md lists what they need.
 long:
     cargo nextest run --workspace --lib --test '*' --run-ignored all --ignore-default-filter -E 'not default()'
 
