@@ -188,7 +188,8 @@ fn cpu_s(server: &Server) -> Result<f64> {
     Ok(ticks.map(|ticks| ticks.parse::<f64>().unwrap()).sum::<f64>() / 100.0)
 }
 
-/// Measures what definitions add to an hour's polls of `table_sizes`: one full read and 59 probes.
+/// Measures an hour of definitions: one full read and 59 probes. That excludes the scans of `table_sizes`, which are
+/// MySQL's probes, but run anyway.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "by command: a benchmark"]
 async fn unchanged_tables_cost_under_three_thousandths_of_a_core() -> Result<()> {
@@ -207,10 +208,11 @@ async fn unchanged_tables_cost_under_three_thousandths_of_a_core() -> Result<()>
         ensure!(count >= 5_000, "{kind:?}: only {count} definitions");
         server.wait_for(closed).await?;
         let mut costs_s = Vec::new();
-        for tables in [&TABLES[..1], &TABLES[..]] {
+        for polls in [0, 60] {
             let (reader, before_s) = (server.reader()?, cpu_s(&server)?);
-            for _ in 0..60 {
-                reader.poll(tables).await;
+            reader.poll(&TABLES[..1]).await;
+            for _ in 0..polls {
+                reader.poll(&TABLES[1..]).await;
             }
             drop(reader);
             server.wait_for(closed).await?;
