@@ -105,7 +105,6 @@ impl Prepared {
                 | Command::View(_)
                 | Command::History(_)
                 | Command::Rule(_)
-                | Command::Collector(_)
                 | Command::BeginSnapshot(_)
                 | Command::Change { .. }
                 | Command::Administer(_) => (Action::Command(command), Arc::new(tokens.digest()), typed()),

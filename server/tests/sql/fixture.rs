@@ -301,9 +301,6 @@ impl Fixture {
             Action::Command(SqlCommand::Rule(change)) => {
                 return Err(Error::Invalid(format!("{change:?} requires a cluster")));
             }
-            Action::Command(SqlCommand::Collector(change)) => {
-                return Err(Error::Invalid(format!("{change:?} requires a cluster")));
-            }
             Action::Command(SqlCommand::RecordEvent { event, .. }) => {
                 return Err(Error::Invalid(format!("{event:?} requires a cluster")));
             }

@@ -98,14 +98,12 @@ pub enum Command {
         /// The statement's `CHANGE KEY`.
         change_key: Option<String>,
     },
-    /// Creates or drops views.
+    /// Creates or drops views or a collector.
     View(ViewChange),
     /// Takes a sample, or changes the history's policy, baselines or purges.
     History(history::HistoryStatement),
     /// Changes rules, or acknowledges a finding.
     Rule(rule_change::Kind),
-    /// Creates or drops a collector.
-    Collector(collector::CollectorChange),
     /// Begins a snapshot transaction. The caller pins a revision and stores it in this session.
     BeginSnapshot(Box<SqlSession>),
 }
@@ -260,7 +258,7 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
         Some((Head { grammar: Grammar::Collector(parse), .. }, words)) => {
             let mut statement = Cursor::new(tokens.all().to_vec());
             statement.skip(words);
-            return Ok(Statement::Command(Command::Collector(parse(&mut statement)?)));
+            return Ok(Statement::Command(Command::View(ViewChange::Collector(parse(&mut statement)?))));
         }
         Some((Head { grammar: Grammar::Watch, .. }, _)) => {
             let why = "WATCH is not supported on this interface; use `unum sql`, Client::watch in the SDK, or /v1/watch \

@@ -7,13 +7,14 @@ use unum_proto::model::TableName;
 use unum_proto::stored::DropViews;
 
 use super::Select;
+use super::collector::CollectorChange;
 use crate::syntax::Tokens;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
 use crate::variables::Context;
 use crate::{Error, ErrorKind};
 
-/// A statement that changes views.
+/// A statement that changes named queries.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum ViewChange {
@@ -21,6 +22,8 @@ pub enum ViewChange {
     Create(NewView),
     /// `DROP VIEW`.
     Drop(DropViews),
+    /// `CREATE COLLECTOR` or `DROP COLLECTOR`. The released enum `Command` cannot gain a variant.
+    Collector(CollectorChange),
 }
 
 /// A view as `CREATE VIEW` describes it.

@@ -31,10 +31,10 @@ impl QueryTask {
             Command::Kill { id, connection } => return self.kill(id, connection).await,
             Command::KillSession(kill) => mutation.kill_session(&kill).await?,
             Command::RecordEvent { event, change_key } => mutation.record_event(event, change_key.as_deref()).await?,
+            Command::View(unum_sql::ViewChange::Collector(change)) => mutation.change_collector(change).await?,
             Command::View(change) => mutation.change_views(&change).await?,
             Command::History(statement) => mutation.change_history(&statement).await?,
             Command::Rule(change) => mutation.change_rules(change).await?,
-            Command::Collector(change) => mutation.change_collector(change).await?,
             Command::Configure(configure) => mutation.configure(&configure).await?,
             Command::Change { change, change_key, force } => {
                 mutation.change_catalog(&change, change_key.as_deref(), force).await?
