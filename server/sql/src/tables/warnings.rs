@@ -97,27 +97,23 @@ impl ReadContext {
         names.into_iter().take(LOCAL_TABLE_WARNINGS_MAX).map(warning).collect()
     }
 
-    /// A warning if collectors' tables lack the results of some nodes, and how many of those are in none of the tables.
-    pub(super) fn missing_results(&self, tables: &[(&str, &str)]) -> Option<(String, u32)> {
-        let (mut first, mut missing) = (None, BTreeSet::new());
-        let names =
-            tables.iter().filter(|(schema, _)| *schema == DEFAULT_SCHEMA).filter_map(|(_, name)| cluster_table(name));
-        for name in names.filter(|name| self.state.collector(name).is_some()) {
-            for (key, _) in self.state.nodes.iter().filter(|(_, node)| lacks_result(&self.state, name, node)) {
-                first.get_or_insert((name, key));
-                missing.insert(key);
-            }
-        }
-        let (name, node) = first?;
-        let more = if missing.len() > 1 { format!(" (and {} more)", missing.len() - 1) } else { String::new() };
-        let message = format!("{CLUSTER_PREFIX}{name} has no result from node {node}{more}");
-        let warning = Diagnostic::new(DiagnosticCode::TableStale, message).with_hint("see inspection.collector_nodes");
-        let uncounted = missing.difference(&self.nodes_of(tables.iter().copied())).count();
-        Some((coded(warning.with_table(name).with_node(node)), uncounted as u32))
+    /// The collector whose results are in this table.
+    pub(super) fn collector_of<'a>(&self, schema: &str, table: &'a str) -> Option<&'a str> {
+        cluster_table(table).filter(|name| schema == DEFAULT_SCHEMA && self.state.collector(name).is_some())
     }
 
-    /// A node's status in a result from these tables: `Stale` if it declared one of them out of date.
+    /// The first collector among these tables that has no result from a node that should run it.
+    fn missing_result<'a>(&self, node: &Node, tables: &[(&str, &'a str)]) -> Option<&'a str> {
+        let mut collectors = tables.iter().filter_map(|&(schema, table)| self.collector_of(schema, table));
+        collectors.find(|name| lacks_result(&self.state, name, node))
+    }
+
+    /// A node's status in a result from these tables: `Stale` if it declared one of them out of date, or if its result
+    /// of a collector is missing.
     pub(super) fn status_in(&self, node: &Node, tables: &[(&str, &str)]) -> NodeStatus {
+        if node.status == NodeStatus::Up && self.missing_result(node, tables).is_some() {
+            return NodeStatus::Stale;
+        }
         if node.refused.is_empty() {
             return node.status;
         }
@@ -148,7 +144,12 @@ impl ReadContext {
             let causes =
                 || if self.state.tables.iter().any(is_own_source) { "cluster_sources" } else { "cluster_agents" };
             let key = &node.description.key;
-            let warning = if node.status_of(None) == NodeStatus::Up
+            let warning = if let Some(name) = self.missing_result(node, &tables) {
+                let message = format!("{CLUSTER_PREFIX}{name} has no result from node {key}");
+                Diagnostic::new(DiagnosticCode::TableStale, message)
+                    .with_hint("see inspection.collector_nodes")
+                    .with_table(name)
+            } else if node.status_of(None) == NodeStatus::Up
                 && let Some((_, table)) = tables.iter().find(|table| self.status_in(node, &[**table]) != NodeStatus::Up)
             {
                 let is_collected = cluster_table(table).is_some_and(|name| self.state.collector(name).is_some());

@@ -77,6 +77,8 @@ async fn node_without_a_result_is_reported_and_resolves_no_finding() -> Result<(
     let result = monitor.client.query(ROWS).await?;
     assert_eq!((result.nodes_up, result.nodes_total), (1, 2));
     assert!(result.warnings.concat().contains("no result from node db/b"), "{:?}", result.warnings);
+    let join = monitor.client.query("SELECT n FROM cluster_c RIGHT JOIN cluster_sources USING (node_id)").await?;
+    assert_eq!(join.nodes_total - join.nodes_up, 1, "{:?}", join.warnings);
     monitor.finish()
 }
 

@@ -23,6 +23,7 @@ pub use self::live::{AlarmRow, Live, ReplicaRow};
 pub(crate) use self::system_table::RowIter;
 pub use self::system_table::{Columns, Reads, SystemTable};
 pub(crate) use self::view_columns::stored_type;
+use super::collectors::lacks_result;
 use super::information_schema::pushed_audit_log;
 use super::reader::Reader;
 use crate::Limits;
@@ -282,10 +283,14 @@ impl ReadContext {
         self.source(schema, name).is_some()
     }
 
-    /// The nodes with rows in these tables.
+    /// The nodes with rows in these tables, and those whose result of a collector is missing from them.
     pub(crate) fn nodes_of<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>) -> BTreeSet<&NodeKey> {
         let mut nodes: BTreeSet<&NodeKey> = BTreeSet::new();
         for (schema, name) in tables {
+            if let Some(collector) = self.collector_of(schema, name) {
+                let missing = self.state.nodes.iter().filter(|(_, node)| lacks_result(&self.state, collector, node));
+                nodes.extend(missing.map(|(key, _)| key));
+            }
             match self.source(schema, name) {
                 // The audit entries of a removed replica are final, not stale.
                 Some(Source::Cluster(table)) if table.schema.name.as_str() == AUDIT_TABLE => {
@@ -317,18 +322,17 @@ impl ReadContext {
         let findings = self.finding_warnings(tables).into_iter();
         warnings.extend(findings.map(|message| coded(Diagnostic::new(DiagnosticCode::FindingsIncomplete, message))));
         warnings.extend(self.overdue_warnings(tables));
-        let (missing, uncounted) = self.missing_results(tables).unzip();
-        warnings.extend(missing);
         if nodes_up != nodes_total {
             warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));
         }
-        Coverage { nodes_up, nodes_total: nodes_total + uncounted.unwrap_or(0), warnings }
+        Coverage { nodes_up, nodes_total, warnings }
     }
 
     fn nodes_read(&self, tables: &[(&str, &str)]) -> (u32, u32) {
         if let [(schema, name)] = tables
             && let Some(Source::Cluster(table)) = self.source(schema, name)
             && table.schema.name.as_str() != AUDIT_TABLE
+            && self.collector_of(schema, name).is_none()
         {
             let (up, all) = chunks::nodes(&self.state, table);
             return (up as u32, all as u32);
