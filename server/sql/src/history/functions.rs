@@ -7,6 +7,8 @@ use unum_catalog::rbac::Denied;
 use unum_history::key_of;
 use unum_proto::fallback::TABLE_NOT_SAMPLED;
 use unum_proto::model::{Diagnostic, DiagnosticCode, TableName};
+use unum_proto::schemas::collectors::RUNS;
+use unum_proto::schemas::current::{MEMORY_CONSUMERS, TABLE_DEFINITIONS};
 
 use super::counters::{Counters, Grain, has_counters, is_counter};
 use super::increases::buckets::{Buckets, Step};
@@ -111,8 +113,7 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
             totals(columns.counters(lists(4).transpose()?)?, grain, counter)
         }
         "diff" if arguments.len() == 4 => diff(&columns, Some(columns.list(&text(3)?)?)),
-        // Without access to the whole key, rows can still be compared on the visible columns.
-        "diff" => diff(&columns, key_of(columns.table.as_str()).and_then(|key| columns.existing(key).ok())),
+        "diff" => diff(&columns, default_key(&columns)),
         "changes" => {
             let mut origins = table::with_provenance(&columns.visible, &[Origin::NodeType, Origin::NodeId]);
             origins.extend([Origin::SampleId, Origin::SampledAt, Origin::ChangeType]);
@@ -125,6 +126,17 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
     };
     let table = HistoryTable::new(columns.table, columns.visible, function, origins);
     Ok(HistoryTable { samples: Some(samples), summing, ..table })
+}
+
+/// The key of a built-in table. Without access to the whole key, rows can still be compared on the visible columns.
+fn default_key(columns: &Columns) -> Option<Vec<usize>> {
+    let name = columns.table.as_str();
+    let has_column = |wanted: &str| columns.visible.iter().chain(&columns.hidden).any(|column| column.name == wanted);
+    // These names were free in 0.3.0, and a key would change the result's columns for a user's own table.
+    let is_users_table = [RUNS, MEMORY_CONSUMERS, TABLE_DEFINITIONS]
+        .iter()
+        .any(|table| table.name == name && !table.columns.iter().all(|(column, ..)| has_column(column)));
+    columns.existing(key_of(name).filter(|_| !is_users_table)?).ok()
 }
 
 fn select_samples(

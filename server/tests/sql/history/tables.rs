@@ -169,6 +169,17 @@ async fn diff_pairs_rows_by_key() {
 }
 
 #[tokio::test]
+async fn diff_has_no_key_for_a_users_table_with_a_new_built_in_name() {
+    let mut replica = three_samples();
+    for rows in ["cache,1", "cache,2"] {
+        replica.push("app/a", "memory_consumers(consumer text, size text)", rows);
+        replica.sample();
+    }
+    let sql = "SELECT change_type, old_consumer, new_size FROM diff('memory_consumers', 4, 5) ORDER BY 1";
+    replica.check(sql, "added,,2; removed,cache,").await;
+}
+
+#[tokio::test]
 async fn changes_and_readings_functions_return_rows_for_each_sample() {
     let mut replica = three_samples();
     let changes = "SELECT sample_id, change_type, name, depth FROM changes('jobs', 1, 3) c WHERE c.node_id = 'a'";
