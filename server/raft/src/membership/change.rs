@@ -244,14 +244,12 @@ impl Group {
             }
             None => {
                 let others = members.members.iter().filter(|member| member.role == Role::Follower && member.id != me);
-                others
-                    .max_by_key(|member| (self.is_eligible_leader(member.id), member.last_log))
-                    .map(|member| member.id)
-                    .ok_or_else(|| {
-                        refused(
-                            "no other voter can take over leadership; start or add one (see `unum member list`)".into(),
-                        )
-                    })?
+                let Some(best) = others.max_by_key(|member| (self.is_eligible_leader(member.id), member.last_log))
+                else {
+                    let why = "no other voter can take over leadership; start or add one (see `unum member list`)";
+                    return self.refuse(why.into()).await;
+                };
+                best.id
             }
         };
         let unknown = |e: &dyn std::fmt::Display| ProposeError::OutcomeUnknown(e.to_string());
