@@ -61,15 +61,16 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
 }
 
 /// The distinct lists of optional data that nodes lack. A read-only account still collects everything, and
-/// statements reveal the schema changes that definitions omit.
+/// data that is never collected has no remedy.
 async fn unavailable_data(context: &Context<'_>, caveats: &mut Vec<Caveat>) -> Result<Vec<crate::Record>, Error> {
     let samples = context.ends();
     let (read_only, text) = (DiagnosticCode::ReadOnlyAccount.as_str(), fallback::unavailable_data_sql());
+    let never = DiagnosticCode::NeverCollected.as_str();
     let of_texts = format!("SELECT {NODE} AS name, {text} AS unavailable FROM history.sources WHERE {samples}");
     let of_rows = format!(
         "SELECT {NODE} AS name, GROUP_CONCAT(CONCAT(table_name, ': ', CONCAT_WS('; ', cause, remedy))
     ORDER BY table_name, cause SEPARATOR '; ') AS unavailable
-FROM history.source_problems WHERE {samples} AND is_optional AND code <> '{read_only}' AND table_name <> 'table_definitions'
+FROM history.source_problems WHERE {samples} AND is_optional AND code NOT IN ('{read_only}', '{never}')
 GROUP BY node_type, node_id, sample_id, source
 UNION ALL {of_texts} AND {NODE} NOT IN (SELECT {NODE} FROM history.source_problems WHERE {samples})"
     );

@@ -98,9 +98,13 @@ pub fn read_only_account(unavailable: &str) -> Option<[&str; 3]> {
     Some([cause, remedy.trim_start(), cause.split_once(", except for ").map_or("", |(_, keys)| keys)])
 }
 
-/// An SQL expression for the column `sources.unavailable` without the entry of a read-only account.
+/// The cause in the entry of `sources.unavailable` about MySQL's triggers.
+pub const TRIGGERS_OMITTED: &str = "triggers are omitted, because seeing them requires a privilege to write";
+
+/// An SQL expression for the column `sources.unavailable` without the entries of a read-only account and of triggers.
 pub fn unavailable_data_sql() -> String {
-    format!("REGEXP_REPLACE(unavailable, 'config: {READ_ONLY_ACCOUNT}[^;]*;[^;]*(; )?', '')")
+    let entries = format!("config: {READ_ONLY_ACCOUNT}[^;]*;[^;]*|table_definitions: {TRIGGERS_OMITTED}");
+    format!("REGEXP_REPLACE(REGEXP_REPLACE(unavailable, '({entries})(; )?', ''), '; $', '')")
 }
 
 #[cfg(test)]

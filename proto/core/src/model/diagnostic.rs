@@ -147,6 +147,7 @@ codes! {
         MissingPrivilege "missing_privilege" "The monitoring account cannot read the data.",
         MissingExtension "missing_extension" "The database lacks an extension that provides the data.",
         ReadOnlyAccount "read_only_account" "The monitoring account cannot change settings.",
+        NeverCollected "never_collected" "The agent omits this data on every server of this engine.",
     }
     Note {
         SampleRead "sample_read" "`AS OF` selected this sample.",

@@ -114,7 +114,8 @@ async fn report_reads_rows_of_problems_and_says_if_it_cannot() {
         caveats.filter(|caveat| caveat["subject"] == "Not collected" && caveat["status"] == "failed").count()
     };
     let columns = "source text, table_name text, code text, cause text, remedy text, is_optional bool";
-    let rows = "mysql,io_stats,missing_privilege,denied,grant it,1; mysql,config,read_only_account,denied,,1";
+    let rows = "mysql,io_stats,missing_privilege,denied,grant it,1; mysql,config,read_only_account,denied,,1; \
+                mysql,table_definitions,never_collected,triggers,,1";
     let report = report_of_problems(columns, rows).await;
     let expected = json!([["mysql/new", "io_stats: denied; grant it"], ["mysql/old", "io_stats: in prose"]]);
     assert_eq!((project(&report["blind_spots"], &["/node", "/message"]), failures(&report)), (expected, 0));

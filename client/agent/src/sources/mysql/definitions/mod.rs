@@ -9,7 +9,9 @@ use std::time::Instant;
 
 use mysql_async::Error;
 use mysql_async::prelude::Queryable;
+use unum_proto::fallback::TRIGGERS_OMITTED;
 use unum_proto::model::TableSnapshot;
+use unum_sdk::DiagnosticCode;
 
 use super::catalog::Catalog;
 use super::flavor::Flavor;
@@ -60,11 +62,7 @@ pub(super) async fn read(
         context.unavailable(Missing::denied(TABLE, why, remedy));
         listings.retain(|database, _| hidden.binary_search(database).is_err());
     }
-    context.unavailable(Missing::new(
-        TABLE,
-        "triggers are omitted, because seeing them requires a privilege to write",
-        "",
-    ));
+    context.unavailable(Missing::new(TABLE, TRIGGERS_OMITTED, "").with_code(DiagnosticCode::NeverCollected));
     known.retain(|database| listings.contains_key(database));
     let deadline = Instant::now() + spec.timeout / TIMEOUT_PARTS;
     for (database, listing) in listings {
