@@ -58,10 +58,10 @@ async fn collector_follows_a_leader_kill_a_restart_a_new_node_and_a_promotion() 
 async fn node_without_a_result_is_reported_and_resolves_no_finding() -> Result<()> {
     let Some(database) = server(Kind::Postgres, &[]).await? else { return Ok(()) };
     database.query("CREATE ROLE stranger LOGIN")?;
-    let nodes = [("a", OPT_IN), ("b", "collector = { user = 'stranger' }")];
+    let nodes = [("a", OPT_IN), ("b", "collector = { user = 'stranger' }"), ("off", "")];
     let mut monitor =
         Monitor::start(&nodes.map(|(id, more)| entry(id, Kind::Postgres, &database, more)).concat()).await?;
-    monitor.expect("SELECT COUNT(capabilities) FROM cluster_sources", "2").await;
+    monitor.expect("SELECT COUNT(capabilities) FROM cluster_sources", "3").await;
     let rule = "CREATE RULE r SEVERITY WARNING AS SELECT node_type, node_id, 'n' AS item, n AS value, 0 AS reference FROM cluster_c";
     for sql in [&create("", "SELECT 1 AS n"), rule, "CREATE SAMPLE"] {
         monitor.client.query(sql).await?;
@@ -74,11 +74,13 @@ async fn node_without_a_result_is_reported_and_resolves_no_finding() -> Result<(
     }
     monitor.expect(findings, "a firing\nb unknown").await;
     assert!(monitor.text("DROP TABLE cluster_c").await.contains("use DROP COLLECTOR"));
-    let result = monitor.client.query(ROWS).await?;
-    assert_eq!((result.nodes_up, result.nodes_total), (1, 2));
-    assert!(result.warnings.concat().contains("no result from node db/b"), "{:?}", result.warnings);
-    let join = monitor.client.query("SELECT n FROM cluster_c RIGHT JOIN cluster_sources USING (node_id)").await?;
-    assert_eq!(join.nodes_total - join.nodes_up, 1, "{:?}", join.warnings);
+    for sql in [ROWS, "SELECT n FROM cluster_c RIGHT JOIN cluster_sources USING (node_id)"] {
+        let result = monitor.client.query(sql).await?;
+        assert_eq!((result.nodes_up, result.nodes_total, result.warnings.len()), (1, 3, 2), "{:?}", result.warnings);
+        for (warning, node) in result.warnings.iter().zip(["db/b", "db/off"]) {
+            assert!(warning.contains(&format!("no result from node {node}")), "{warning}");
+        }
+    }
     monitor.finish()
 }
 
