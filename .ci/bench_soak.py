@@ -29,7 +29,8 @@ QUERIES = {
     "Top statements of 15 minutes": "SELECT digest, SUM(sum_latency) AS time "
     "FROM totals('statements_summary', NOW() - INTERVAL 15 MINUTE, NOW()) GROUP BY digest ORDER BY time DESC LIMIT 20",
     "One node's lock waits": f"SELECT waiting_id FROM history.lock_waits WHERE node_id = '{NODE}'",
-    "Diagnosis": "SELECT * FROM diagnose(NOW() - INTERVAL 5 MINUTE, NOW())",
+    "Diagnosis": "SELECT * FROM diagnose(NOW() - INTERVAL 5 MINUTE, NOW()) "
+    f"WHERE status = 'incident' AND kind = 'lock_waits' AND node_id = '{NODE}'",
 }
 
 
