@@ -28,7 +28,7 @@ impl Fixture {
     /// Like [`Self::open`], with another server binary or environment.
     pub fn open_with(release: &str, kind: &str, setup: Setup) -> anyhow::Result<Self> {
         let env = setup.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let (certificates, encrypted) = (matches!(kind, "users" | "agent"), kind.ends_with("encrypted"));
+        let (certificates, encrypted) = (matches!(kind, "users" | "agent" | "secrets"), kind.ends_with("encrypted"));
         let cluster = Cluster::prepare_with(Setup { certificates, encrypted, ..setup })?;
         sh("tar", &["-xzf", &format!("{RELEASES}/{release}/{kind}.tar.gz"), "-C", &cluster.dir().to_string_lossy()])?;
         std::fs::rename(cluster.dir().join("data"), &cluster.member(1).data_dir)?;
@@ -61,9 +61,20 @@ impl Fixture {
 
     /// Verifies that the running replica returns the results that the release returned.
     pub fn verify_results(&self) -> anyhow::Result<()> {
-        let actual =
-            self.unum(&["sql", "--bail", "--format", "csv", "-f", &self.path("queries.sql").to_string_lossy()])?;
-        let expected = std::fs::read_to_string(self.path("expected.csv"))?;
+        self.verify_queries("queries.sql", "expected.csv")
+    }
+
+    /// Like [`Self::verify_results`], for results that a restore changes. Releases before 0.4.0 recorded none.
+    pub fn verify_directory_results(&self) -> anyhow::Result<()> {
+        if self.path("directory-queries.sql").exists() {
+            self.verify_queries("directory-queries.sql", "directory-expected.csv")?;
+        }
+        Ok(())
+    }
+
+    fn verify_queries(&self, queries: &str, expected: &str) -> anyhow::Result<()> {
+        let actual = self.unum(&["sql", "--bail", "--format", "csv", "-f", &self.path(queries).to_string_lossy()])?;
+        let expected = std::fs::read_to_string(self.path(expected))?;
         ensure!(actual.lines().eq(expected.lines()), "results:\n{actual}\ninstead of:\n{expected}");
         Ok(())
     }

@@ -17,9 +17,12 @@ pub(crate) fn fixtures(kind: &str) -> anyhow::Result<Vec<Fixture>> {
 async fn verify(kind: &str) -> anyhow::Result<()> {
     for mut fixture in fixtures(kind)? {
         fixture.verify_hashes()?;
-        serve(&mut fixture).await?;
+        fixture.cluster.start_all().await?;
+        fixture.verify_directory_results()?;
+        query_and_stop(&mut fixture).await?;
         restore(&mut fixture, "backup")?;
-        serve(&mut fixture).await?;
+        fixture.cluster.start_all().await?;
+        query_and_stop(&mut fixture).await?;
     }
     Ok(())
 }
@@ -43,8 +46,7 @@ pub(crate) fn restore(fixture: &mut Fixture, backup: &str) -> anyhow::Result<()>
     Ok(())
 }
 
-async fn serve(fixture: &mut Fixture) -> anyhow::Result<()> {
-    fixture.cluster.start_all().await?;
+async fn query_and_stop(fixture: &mut Fixture) -> anyhow::Result<()> {
     fixture.verify_results()?;
     if let Some(authority) = &fixture.cluster.authority {
         let analyst = Client::builder(fixture.cluster.endpoints()).certificates(Some(authority.trust_only()?));
@@ -96,4 +98,24 @@ async fn open_and_finished_rollouts_are_readable() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_stored_by_column_and_an_event_are_readable() -> anyhow::Result<()> {
     verify("http-push").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn inherited_and_enforced_settings_are_readable() -> anyhow::Result<()> {
+    verify("settings").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_with_encrypted_settings_opens() -> anyhow::Result<()> {
+    verify("secrets").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn collectors_and_their_results_are_readable() -> anyhow::Result<()> {
+    verify("collectors").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn totals_of_expired_samples_are_readable() -> anyhow::Result<()> {
+    verify("totals").await
 }

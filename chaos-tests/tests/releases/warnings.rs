@@ -1,8 +1,8 @@
-//! A statement that a release accepted still succeeds, and gets no warning that it did not get then. Strict drivers
-//! turn warnings into errors.
+//! A statement that a release accepted still succeeds, returns the same columns, and gets no warning that it did not get
+//! then. Programs read columns by position, and strict drivers turn warnings into errors.
 //!
-//! Each line of `server/tests/releases/*/warnings.ndjson` is a statement with its warnings. If `UNUM_FREEZE_DIR` is
-//! set, the test first records those of the SQL tests, of MySQL clients and of `warnings.sql`.
+//! Each line of `server/tests/releases/*/warnings.ndjson` is a statement with its reply. If `UNUM_FREEZE_DIR` is set,
+//! the test first records those of the SQL tests, of MySQL clients and of `warnings.sql`.
 
 #[path = "../../../server/tests/sql/harness.rs"]
 #[expect(dead_code, reason = "results are not compared here")]
@@ -24,12 +24,50 @@ struct Statement {
     /// Consecutive statements with the same number share a session.
     session: usize,
     sql: String,
+    #[serde(flatten)]
+    reply: Reply,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Reply {
+    /// Each number is replaced by `#`, because warnings contain times and revisions.
     warnings: Vec<String>,
+    /// Each column's name and Arrow type. Releases before 0.4.0 did not record them.
+    columns: Option<Vec<(String, String)>>,
+}
+
+impl Statement {
+    fn accepts(&self, now: &Reply) -> bool {
+        let has_columns = self.reply.columns.as_ref().is_none_or(|released| {
+            // Tables may gain columns, which a wildcard then returns.
+            let may_grow = self.sql.replace("(*)", "").contains('*');
+            now.columns.iter().flatten().filter(|column| !may_grow || released.contains(column)).eq(released)
+        });
+        has_columns && now.warnings.iter().all(|warning| self.reply.warnings.contains(warning))
+    }
+}
+
+#[test]
+fn only_a_wildcard_may_return_more_columns() {
+    let reply = |names: &str| {
+        let columns = names.chars().map(|name| (name.to_string(), "Utf8".to_owned()));
+        Reply { warnings: Vec::new(), columns: Some(columns.collect()) }
+    };
+    for (sql, now, is_accepted) in [
+        ("SET CONFIG web k = 1", "ab", true),
+        ("SET CONFIG web k = 1", "abc", false),
+        ("SELECT * FROM t", "acb", true),
+        ("SELECT * FROM t", "ba", false),
+        ("SELECT * FROM t", "a", false),
+    ] {
+        let released = Statement { session: 0, sql: sql.to_owned(), reply: reply("ab") };
+        assert_eq!(released.accepts(&reply(now)), is_accepted, "{sql}: {now}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier: a thousand statements"]
-async fn statements_of_earlier_releases_get_no_new_warning() -> anyhow::Result<()> {
+async fn statements_of_earlier_releases_keep_their_columns_and_get_no_new_warning() -> anyhow::Result<()> {
     if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
         record(&Path::new(&dir).join(FILE)).await?;
     }
@@ -45,16 +83,16 @@ async fn statements_of_earlier_releases_get_no_new_warning() -> anyhow::Result<(
         let cluster = start().await?;
         for session in statements.chunk_by(|a, b| a.session == b.session) {
             let client = cluster.client(1)?;
-            for Statement { sql, warnings: released, .. } in session {
-                match warnings(&client, sql).await {
-                    Ok(now) if now.iter().all(|warning| released.contains(warning)) => {}
+            for statement @ Statement { sql, reply: released, .. } in session {
+                match reply(&client, sql).await {
+                    Ok(now) if statement.accepts(&now) => {}
                     now => failures.push(format!("{sql}\n  released: {released:?}\n  now: {now:?}")),
                 }
             }
         }
     }
     assert!(count > 500, "releases have only {count} statements");
-    assert!(failures.is_empty(), "statements fail or warn:\n{}", failures.join("\n"));
+    assert!(failures.is_empty(), "statements fail, warn or have other columns:\n{}", failures.join("\n"));
     Ok(())
 }
 
@@ -75,14 +113,15 @@ async fn start() -> anyhow::Result<Cluster> {
     Ok(cluster)
 }
 
-/// A statement's warnings, with each number replaced by `#`, because they contain times and revisions.
-async fn warnings(client: &Client, sql: &str) -> Result<Vec<String>, Error> {
+async fn reply(client: &Client, sql: &str) -> Result<Reply, Error> {
     let masked = |warning: &String| {
         let mut text: Vec<_> = warning.chars().map(|c| if c.is_ascii_digit() { '#' } else { c }).collect();
         text.dedup_by(|a, b| *a == '#' && *b == '#');
         String::from_iter(text)
     };
-    Ok(client.query(sql).await?.warnings.iter().map(masked).collect())
+    let result = client.query(sql).await?;
+    let columns = result.schema.fields().iter().map(|field| (field.name().clone(), field.data_type().to_string()));
+    Ok(Reply { warnings: result.warnings.iter().map(masked).collect(), columns: Some(columns.collect()) })
 }
 
 async fn record(path: &Path) -> anyhow::Result<()> {
@@ -104,10 +143,8 @@ async fn record(path: &Path) -> anyhow::Result<()> {
     for (session, statements) in sessions.iter().enumerate() {
         let client = cluster.client(1)?;
         for sql in statements {
-            match warnings(&client, sql).await {
-                Ok(warnings) => {
-                    text += &(serde_json::to_string(&Statement { session, sql: sql.clone(), warnings })? + "\n")
-                }
+            match reply(&client, sql).await {
+                Ok(reply) => text += &(serde_json::to_string(&Statement { session, sql: sql.clone(), reply })? + "\n"),
                 Err(error) if session + 1 == sessions.len() => anyhow::bail!("warnings.sql: {sql}: {error}"),
                 // The other sources include statements that are meant to fail.
                 Err(_) => {}

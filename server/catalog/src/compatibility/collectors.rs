@@ -9,9 +9,10 @@ use super::access::{by, create, grant, select};
 use super::pushes::one;
 use super::recorder::{Recorder, Workload, node};
 use crate::rbac::{self, ActiveRoles, Privilege, Scope, TableVisibility};
-use crate::{NodeStatus, Record, State};
+use crate::{Command, NodeStatus, Record, StampedPush, State};
 
 pub(super) const WORKLOADS: &[Workload] = &[results, staleness, limits, privileges];
+pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_names, too_many_nodes_for_one_run];
 
 fn creation(name: &str, edit: impl FnOnce(&mut CollectorDefinition)) -> Kind {
     let mut definition = CollectorDefinition {
@@ -93,9 +94,39 @@ fn limits(log: &mut Recorder) {
     log.statement(creation("c", |definition| definition.timeout_ms = 30_001));
     log.statement(creation("c", |definition| definition.query = "x".repeat(16_385)));
     log.statement(creation("c", |definition| definition.target = Some(CollectorScope::default())));
+    log.statement(creation("c", |definition| definition.interval_ms = 7 * 86_400_000 + 1));
+    log.statement(creation("c", |definition| definition.timeout_ms = 99));
+    log.statement(creation("c", |definition| definition.database = "x".repeat(257)));
     assert!(!log.state.uses_collectors());
+    log.statement(creation("largest", |definition| {
+        definition.interval_ms = 7 * 86_400_000;
+        definition.timeout_ms = 30_000;
+        definition.query = "x".repeat(16_384);
+        definition.database = "x".repeat(256);
+    }));
+    assert!(log.state.uses_collectors());
     (0..33).for_each(|number| log.statement(creation(&format!("c{number}"), |_| {})));
     assert_eq!(log.state.collectors().count(), 32);
+}
+
+fn too_many_names(log: &mut Recorder) {
+    for number in 0..=1_000 {
+        let name = format!("c{number}");
+        log.statement(creation(&name, |_| {}));
+        assert_eq!(log.state.collector(&name).is_some(), number < 1_000);
+        log.statement(removal(&name));
+    }
+}
+
+fn too_many_nodes_for_one_run(log: &mut Recorder) {
+    // Real content hashes would make the fixture incompressible.
+    let push = |at| StampedPush { push: log.next_push(&format!("{at:04}"), Vec::new()), content_hash: 0 };
+    log.apply(Command::Pushes { received_at_us: 0, pushes: (0..5_000).map(push).collect() });
+    for name in ["accepted", "refused"] {
+        log.statement(creation(name, |definition| definition.interval_ms = 0));
+        log.push("a", one("t", 1));
+    }
+    assert!(log.state.collectors().map(|(name, ..)| name).eq(["accepted"]));
 }
 
 fn privileges(log: &mut Recorder) {

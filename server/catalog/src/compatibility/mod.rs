@@ -8,6 +8,7 @@ mod collectors;
 mod config;
 mod confirmations;
 mod deltas;
+mod deploys;
 mod history;
 mod holds;
 mod in_memory;
@@ -79,6 +80,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         transactions::WORKLOADS,
         confirmations::WORKLOADS,
         collectors::WORKLOADS,
+        deploys::WORKLOADS,
     ]
     .concat()
 }
@@ -121,8 +123,14 @@ fn logs_of_earlier_releases_replay_to_their_recorded_state_hashes() {
 #[test]
 #[ignore = "slow tier: replays 100,000 nodes and 10,000,000 rows"]
 fn logs_of_earlier_releases_that_hit_size_limits_replay_to_their_recorded_state_hashes() {
-    let workloads =
-        [pushes::LARGE_WORKLOADS, history::LARGE_WORKLOADS, rules::LARGE_WORKLOADS, statements::LARGE_WORKLOADS];
+    let workloads = [
+        pushes::LARGE_WORKLOADS,
+        history::LARGE_WORKLOADS,
+        rules::LARGE_WORKLOADS,
+        statements::LARGE_WORKLOADS,
+        collectors::LARGE_WORKLOADS,
+        deploys::LARGE_WORKLOADS,
+    ];
     for (path, log) in released("log-limits", || record(&workloads.concat())) {
         replay(&path, &log);
     }

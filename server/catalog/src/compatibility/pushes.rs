@@ -1,8 +1,8 @@
 //! Recorded workloads for pushes, nodes and tables.
 
 use unum_proto::model::{
-    DataType, Evidence, Instance, Kept, NodeKey, Part, Push, Registration, TableRefusal, TableSnapshot, UnchangedTable,
-    Value,
+    ALL_TABLES_LABEL, DataType, Evidence, Instance, Kept, NodeKey, Part, Push, Registration, TableRefusal,
+    TableSnapshot, UnchangedTable, Value,
 };
 use unum_proto::stored::{IdentifyPublisher, PublisherIdentity};
 
@@ -12,7 +12,8 @@ use crate::{Abandoned, Command, LivenessChange, NodeStatus, SchemaObject, Stampe
 
 pub(super) const WORKLOADS: &[Workload] =
     &[sequences, invalid_input, widening, parts, table_limits, publishers, departures, alterations];
-pub(super) const PROTOBUF_WORKLOADS: &[Workload] = &[publisher_identities, own_removals, batches];
+pub(super) const PROTOBUF_WORKLOADS: &[Workload] =
+    &[publisher_identities, own_removals, batches, batch_limit, outdated_tables];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_rows, too_many_nodes];
 
 pub(super) fn one(name: &str, value: impl Into<Value>) -> TableSnapshot {
@@ -224,6 +225,33 @@ fn batches(log: &mut Recorder) {
     log.apply(Command::Batch { at_us: 0, commands });
     log.apply(Command::Batch { at_us: 0, commands: vec![Command::RemoveNode { at_us: 0, node: node("b") }] });
     assert!(log.state.publishers.keys().eq([&node("b")]) && log.state.config.sealing_keys.len() == 1);
+}
+
+fn batch_limit(log: &mut Recorder) {
+    register(log, "a", "x", false, None);
+    let epoch = log.state.publishers[&node("a")].epoch;
+    for count in [1_025, 1_024] {
+        let commands = (0..count).map(|_| Command::RemoveOwnNode { at_us: 0, node: node("a"), epoch }).collect();
+        log.apply(Command::Batch { at_us: 0, commands });
+        assert_eq!(log.state.publishers.is_empty(), count == 1_024);
+    }
+}
+
+/// The marks on a rejected table, and on the tables of an earlier epoch.
+fn outdated_tables(log: &mut Recorder) {
+    for (epoch, tables, expected) in [
+        (1, vec![one("t", 1), one("u", 1)], NodeStatus::Up),
+        (1, vec![part(one("t", 2), 3, true)], NodeStatus::Stale),
+        (1, vec![part(one("t", 2), 1, false)], NodeStatus::Stale),
+        (1, vec![part(one("t", 3), 2, true)], NodeStatus::Up),
+        (2, vec![one("u", 2)], NodeStatus::Stale),
+        (2, vec![one("t", 4)], NodeStatus::Up),
+    ] {
+        let mut push = Push { epoch, ..log.next_push("a", tables) };
+        push.node.labels.insert(ALL_TABLES_LABEL.to_owned(), String::new());
+        log.send(push);
+        assert_eq!(log.state.nodes[&node("a")].status_of(Some("t")), expected);
+    }
 }
 
 fn departures(log: &mut Recorder) {
