@@ -155,7 +155,7 @@ async fn data_survives_a_graceful_restart_of_all_replicas() -> anyhow::Result<()
     Ok(())
 }
 
-/// A restarted leader may have acknowledged more than it has applied. openraft would let it resume leading and serve
+/// A restarted leader may have acknowledged more than it has applied. If it resumed leading, it would serve
 /// stale reads.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow tier"]

@@ -213,36 +213,58 @@ async fn refusals_without_a_quorum_advise_starting_the_voters() -> anyhow::Resul
     .await
 }
 
-/// Growing from two voters to three needs both old voters until joint consensus ends. If completion were reported
-/// earlier, stopping the leader would lose quorum.
+/// A replacement needs a quorum of the old voters until joint consensus ends. If completion were reported earlier,
+/// stopping the replaced voter and the leader would lose quorum.
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_membership_change_completes_before_it_is_visible() -> anyhow::Result<()> {
-    let mut cluster = Cluster::start(2).await?;
-    cluster.join(3)?;
-    cluster.wait_until_answers(3).await?;
+    let mut cluster = Cluster::start(3).await?;
+    cluster.join(4)?;
+    cluster.wait_until_answers(4).await?;
     until("the interrupted change completes", async || {
-        if role(&cluster, 3).await? != "learner" {
+        if role(&cluster, 4).await? != "learner" {
             // On a busy machine, the change may have completed since the last poll.
             return Some(());
         }
-        let leader = cluster.leader(1).await.ok()?;
-        // Without the other voter, the leader cannot commit and steps down.
-        cluster.signal(3 - leader, "STOP").ok()?;
-        let asked = cluster.client(leader).ok()?.with_timeout(Duration::from_secs(1));
-        let interrupted = asked.change(Change::PromoteMember { id: 3.into(), force: true }).await;
-        cluster.signal(3 - leader, "CONT").ok()?;
+        cluster.make_leader(1).await.ok()?;
+        let asked = cluster.client(1).ok()?.with_timeout(Duration::from_secs(1));
+        // Without the other old voters, the leader cannot commit.
+        [2, 3].into_iter().for_each(|id| cluster.signal(id, "STOP").unwrap());
+        let interrupted = asked.change(Change::ReplaceMember { old: 3.into(), new: 4.into(), force: true }).await;
+        [2, 3].into_iter().for_each(|id| cluster.signal(id, "CONT").unwrap());
         assert_unanswered(interrupted);
         // If the leader stepped down before the request, no change was started.
         until_in(Duration::from_secs(8), "the change completes without a retry", async || {
-            (role(&cluster, 3).await? != "learner").then_some(())
+            (role(&cluster, 4).await? != "learner").then_some(())
         })
         .await
         .ok()
     })
     .await?;
+    cluster.forget(3);
+    cluster.kill(1)?;
+    publisher(&cluster.client(4)?, "a").push(counter(7)).await?;
+    Ok(())
+}
+
+/// Adding one voter takes a single log entry, which the leader and the new voter can commit alone.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn voter_that_missed_a_promotion_elects_the_new_voter() -> anyhow::Result<()> {
+    // The leader's lease must outlast the promotion.
+    let config = "[raft]\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 2000\n";
+    let mut cluster = Cluster::start_with(2, config).await?;
+    cluster.join(3)?;
+    cluster.wait_until_answers(3).await?;
     let leader = cluster.leader(1).await?;
+    let follower = 3 - leader;
+    cluster.kill(follower)?;
+    cluster.client(leader)?.change(Change::PromoteMember { id: 3.into(), force: true }).await?;
+    publisher(&cluster.client(leader)?, "a").push(counter(7)).await?;
+
     cluster.kill(leader)?;
-    publisher(&cluster.client(3)?, "a").push(counter(7)).await?;
+    cluster.spawn(follower)?;
+    cluster.wait_until_answers(follower).await?;
+    assert_eq!(read_counter(&cluster.client(follower)?, "a").await?, 7);
     Ok(())
 }
 

@@ -44,7 +44,6 @@
 //! needs entries that the leader has purged receives the leader's snapshot instead.
 
 mod applied_state;
-mod cancel_safe;
 #[cfg(test)]
 mod conformance;
 mod deprecated;

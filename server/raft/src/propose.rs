@@ -6,7 +6,6 @@ use unum_catalog::{Command, Outcome, Proposal};
 use unum_common::clock;
 use unum_proto::model::Invalid;
 
-use crate::cancel_safe;
 use crate::error::ProposeError;
 use crate::group::Group;
 use crate::read::read_index::Route;
@@ -27,7 +26,7 @@ impl Group {
             level.require(Command::level_of(&bytes), "a change of more than 1 MiB").map_err(refused)?;
         }
         let bytes = CommandBytes(bytes.into());
-        let written = cancel_safe::call(&self.raft, |raft| async move { raft.client_write(bytes).await }).await;
+        let written = self.raft.client_write(bytes).await;
         Ok(written.map_err(|error| self.propose_error(error))?.data.0)
     }
 

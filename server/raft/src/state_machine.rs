@@ -97,7 +97,7 @@ impl StateMachine {
     async fn apply_payload(
         &mut self,
         log_id: LogId,
-        payload: EntryPayload<crate::types::CommandBytes, ReplicaId, openraft::BasicNode>,
+        payload: EntryPayload<crate::types::CommandBytes, crate::types::Membership>,
         affected: &mut Affected,
     ) -> io::Result<Reply> {
         self.applied = Some(log_id);

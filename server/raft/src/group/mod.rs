@@ -1,5 +1,6 @@
 //! A replica's handle to the Raft group.
 
+pub(crate) mod leadership;
 mod reads;
 mod start;
 
@@ -16,6 +17,7 @@ use unum_common::background::Background;
 use unum_proto::model::{Address, ClusterId, ReplicaId};
 use unum_storage::{Identity, Store};
 
+use self::leadership::Leadership;
 pub(crate) use self::start::open;
 pub use self::start::{Options, Tasks, Timing};
 use crate::applied_state::AppliedState;
@@ -59,6 +61,7 @@ pub struct Group {
     /// A leader is considered to have lost its quorum after this long without acknowledgement.
     pub(super) quorum_within: Duration,
     pub(super) raft: Raft,
+    pub(super) leadership_changes: watch::Receiver<()>,
     pub(super) peers: Peers,
     /// One past the log index of the newest membership that had this replica; 0 before the first.
     pub(super) member_at: Arc<AtomicU64>,
@@ -228,8 +231,8 @@ impl Group {
 
     /// Waits for a leader other than `than`. May never return, so the caller needs a deadline.
     pub async fn wait_for_other_leader(&self, than: ReplicaId) {
-        let mut leaders = self.raft.server_metrics();
-        while leaders.borrow_and_update().current_leader.is_none_or(|leader| leader == than) {
+        let mut leaders = self.leadership_changes.clone();
+        while Leadership::current(&self.raft).leader_id.is_none_or(|leader| leader == than) {
             if leaders.changed().await.is_err() {
                 // Raft has stopped, so no new leader will be reported.
                 std::future::pending::<()>().await;
@@ -296,8 +299,7 @@ impl Group {
     }
 
     async fn raft_stopped(&self) -> String {
-        // Server metrics change rarely, unlike the full metrics. Both channels close when Raft's task exits.
-        let mut leaders = self.raft.server_metrics();
+        let mut leaders = self.leadership_changes.clone();
         while leaders.changed().await.is_ok() {}
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
@@ -310,5 +312,26 @@ impl Group {
         if let Err(error) = self.raft.shutdown().await {
             tracing::error!(%error, "raft did not shut down cleanly");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_util::group_of_one;
+
+    /// Deadlines, disconnects and leader changes routinely cancel calls into Raft.
+    #[tokio::test]
+    async fn calls_after_a_cancelled_shutdown_fail_without_panicking() {
+        let group = group_of_one().await;
+        let mut stopping = Box::pin(group.raft.shutdown());
+        assert!(futures::poll!(&mut stopping).is_pending(), "the Raft task has not been polled yet");
+        drop(stopping);
+        // Calls may succeed until Raft stops. After that they must fail without panicking.
+        let ends = async {
+            while group.raft.with_raft_state(|_| ()).await.is_ok() {}
+            group.failed().await
+        };
+        assert!(matches!(tokio::time::timeout(Duration::from_secs(10), ends).await, Ok(Failure::Raft(_))));
     }
 }

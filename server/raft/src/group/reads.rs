@@ -11,7 +11,6 @@ use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::ReplicaId;
 
 use super::Group;
-use crate::cancel_safe;
 use crate::error::{BarrierError, ProposeError};
 use crate::read::{follower_fast_path, read_index};
 use crate::types::ReadIndex;
@@ -82,8 +81,7 @@ impl Group {
 
     /// On the leader: confirms leadership with a quorum and returns the read index.
     pub async fn confirm_read_index(&self) -> Result<ReadIndex, ProposeError> {
-        let linearizer =
-            cancel_safe::call(&self.raft, |raft| async move { raft.get_read_linearizer(ReadPolicy::ReadIndex).await });
+        let linearizer = self.raft.get_read_linearizer(ReadPolicy::ReadIndex);
         let linearizer = linearizer.await.map_err(|e| match e {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(to)) => {
                 ProposeError::NotLeader { replica: self.replica(), leader: to.leader_id }

@@ -18,6 +18,7 @@ use unum_proto::pki::tls::Certificates;
 use unum_storage::{DirectoryId, Identity, Store, StoreId};
 
 use super::Group;
+use super::leadership::Leadership;
 use crate::error::StartError;
 use crate::health::alarm::Alarms;
 use crate::health::capacity::Capacity;
@@ -81,8 +82,7 @@ impl Options {
             // Without the probe, a leader that lost its quorum prevents a new election. openraft's minimum is the lease
             // plus the maximum election timeout.
             quorum_loss_probe_interval: Some(2 * ms(self.timing.election_timeout_max)),
-            // A leader that resumed its term after a restart could serve reads that miss writes it had acknowledged.
-            // See docs/design/raft.md.
+            // A restarted leader would campaign at once, before the check for a rolled-back data directory.
             enable_leader_restore: Some(false),
             // Only a bootstrapping replica starts with elections enabled. On other replicas, `run_rejoin` enables them
             // after checking for a rolled-back data directory.
@@ -158,8 +158,10 @@ impl Group {
         }
         let peer_client = PeerClient::new(cluster_id, replica, channels.clone());
         let standing = VoteGuard::new(replica, if founds { Part::Votes } else { Part::None });
+        let leadership_changes = Leadership::changes(&raft);
         let rounds = Rounds {
             raft: raft.clone(),
+            leadership_changes: leadership_changes.clone(),
             peer_client: peer_client.clone(),
             stored_vote: stored_vote.clone(),
             logged_terms: logged_terms.clone(),
@@ -189,6 +191,7 @@ impl Group {
             identity,
             quorum_within: 2 * options.timing.election_timeout_max,
             raft,
+            leadership_changes,
             peers,
             member_at: Arc::default(),
             newest,

@@ -11,6 +11,7 @@ use unum_proto::model::ReplicaId;
 
 use super::alarm::AlarmKind;
 use crate::group::Group;
+use crate::group::leadership::Leadership;
 use crate::types::Metrics;
 
 /// How often reachability is checked.
@@ -20,7 +21,7 @@ impl Group {
     /// Logs leader and reachability changes and updates their alarms. Never returns.
     pub(crate) async fn observe(self) {
         let mut told = LoggedState { silent_after: self.unreachable_after(), ..LoggedState::default() };
-        let mut leaders = self.raft.server_metrics();
+        let mut leaders = self.leadership_changes.clone();
         loop {
             tokio::select! {
                 changed = leaders.changed() => if changed.is_err() {
@@ -33,8 +34,8 @@ impl Group {
                     self.alarms.set(AlarmKind::NoLeader, told.leaderless_seconds(self.reachable_leader().is_some()));
                 }
             }
-            let now = leaders.borrow_and_update();
-            told.of_leader(now.current_leader, now.vote.leader_id.term);
+            let now = Leadership::current(&self.raft);
+            told.of_leader(now.leader_id, now.term);
         }
     }
 }

@@ -12,7 +12,6 @@ use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::model::{Address, ReplicaId};
 
 use super::{Member, Role, listed};
-use crate::cancel_safe;
 use crate::error::ProposeError;
 use crate::group::Group;
 use crate::health::alarm::Alarm;
@@ -65,7 +64,7 @@ impl Group {
             return self.refuse(why).await;
         }
         let node = BasicNode { addr };
-        let added = cancel_safe::call(&self.raft, |raft| async move { raft.add_learner(id, node, false).await }).await;
+        let added = self.raft.add_learner(id, node, false).await;
         self.written(added.map(drop))
     }
 
@@ -253,9 +252,7 @@ impl Group {
             }
         };
         let unknown = |e: &dyn std::fmt::Display| ProposeError::OutcomeUnknown(e.to_string());
-        cancel_safe::call(&self.raft, |raft| async move { raft.trigger().transfer_leader(to).await })
-            .await
-            .map_err(|e| unknown(&e))?;
+        self.raft.trigger().transfer_leader(to).await.map_err(|e| unknown(&e))?;
         self.wait_for(TRANSFER_TIMEOUT, |metrics| metrics.current_leader.filter(|leader| *leader != me))
             .await
             .ok_or_else(|| {
@@ -428,7 +425,10 @@ impl Group {
     fn written(&self, result: Result<(), WriteError>) -> Result<(), ProposeError> {
         result.map_err(|error| match error {
             RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
-                ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_) => {
+                ChangeMembershipError::UncommittedLeaderLog(_) => {
+                    ProposeError::Unavailable("the new leader has not yet committed its first entry".into())
+                }
+                ChangeMembershipError::InProgress(_) => {
                     ProposeError::Unavailable(format!("another membership change is in progress: {error}"))
                 }
                 error => refused(error.to_string()),

@@ -17,7 +17,6 @@
 use openraft::RaftState;
 use unum_proto::model::ReplicaId;
 
-use crate::cancel_safe;
 use crate::log::store::StoredVote;
 use crate::state_machine::Raft;
 use crate::types::{LogId, Membership, ReadIndex, TypeConfig, Vote};
@@ -35,7 +34,7 @@ pub(crate) async fn read_index(raft: &Raft, me: ReplicaId, requester: ReplicaId,
         index.filter(|_| leads && is_majority(state.membership_state.effective().membership(), me, requester))
     };
     // If Raft has stopped, the fallback round reports the error.
-    cancel_safe::call(raft, |raft| async move { raft.with_raft_state(look).await }).await.ok().flatten()
+    raft.with_raft_state(look).await.ok().flatten()
 }
 
 /// Whether `me` is the leader of `term` and has committed an entry in it.

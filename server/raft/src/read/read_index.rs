@@ -2,15 +2,16 @@
 //!
 //! A leader or term change aborts the round, because its result would be obsolete.
 
+use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
-use openraft::{ReadPolicy, ServerState};
+use tokio::sync::watch;
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::ReplicaId;
 
 use super::barrier::{RoundError, RoundSource};
 use super::follower_fast_path;
-use crate::cancel_safe;
+use crate::group::leadership::Leadership;
 use crate::log::codec;
 use crate::log::store::{LoggedTerms, StoredVote};
 use crate::membership::listed;
@@ -70,6 +71,7 @@ pub(crate) fn unconfirmed(error: &RaftError<TypeConfig, LinearizableReadError<Ty
 pub(crate) struct Rounds {
     /// Confirms reads when this replica is the leader.
     pub raft: Raft,
+    pub leadership_changes: watch::Receiver<()>,
     /// Requests the read index when another replica is the leader.
     pub peer_client: PeerClient,
     /// Supplies the term for the fast path.
@@ -82,17 +84,10 @@ pub(crate) struct Rounds {
 
 impl RoundSource for Rounds {
     async fn round(&mut self, id: u64) -> Result<u64, RoundError> {
-        // The full metrics change with every message, and each change would wake this thread from Raft's.
-        let mut metrics = self.raft.server_metrics();
-        let before = view(&metrics.borrow_and_update());
-        let changed = async {
-            while metrics.changed().await.is_ok() {
-                let now = view(&metrics.borrow_and_update());
-                if now != before {
-                    return;
-                }
-            }
-        };
+        let mut changes = self.leadership_changes.clone();
+        changes.mark_unchanged();
+        let before = Leadership::current(&self.raft);
+        let changed = async { while changes.changed().await.is_ok() && Leadership::current(&self.raft) == before {} };
         tokio::select! {
             result = self.ask(id, &before) => result,
             () = changed => Err("the leader or the term changed during the round".into()),
@@ -101,16 +96,14 @@ impl RoundSource for Rounds {
 }
 
 impl Rounds {
-    async fn ask(&self, id: u64, view: &LeadershipState) -> Result<u64, RoundError> {
+    async fn ask(&self, id: u64, view: &Leadership) -> Result<u64, RoundError> {
         match &view.leader {
             None => Err(format!("no leader is known in term {}", view.term)),
             Some(_) if view.leads && planted(Bug::TrustOwnLead) => {
                 Ok(self.raft.metrics().borrow_watched().last_applied.map_or(0, |applied| applied.index))
             }
             Some(_) if view.leads => {
-                let linearizer = cancel_safe::call(&self.raft, |raft| async move {
-                    raft.get_read_linearizer(ReadPolicy::ReadIndex).await
-                });
+                let linearizer = self.raft.get_read_linearizer(ReadPolicy::ReadIndex);
                 let linearizer = linearizer.await.map_err(|e| unconfirmed(&e))?;
                 Ok(linearizer.read_log_id().index())
             }
@@ -137,21 +130,5 @@ impl Rounds {
                 }
             }
         }
-    }
-}
-
-/// The leadership state at the start of a round. Any change aborts the round.
-#[derive(Debug, PartialEq, Eq)]
-struct LeadershipState {
-    term: u64,
-    leads: bool,
-    leader: Option<Leader>,
-}
-
-fn view(metrics: &ServerMetrics) -> LeadershipState {
-    LeadershipState {
-        term: metrics.vote.leader_id.term,
-        leads: metrics.state == ServerState::Leader,
-        leader: leader(metrics),
     }
 }

@@ -8,7 +8,7 @@ use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 use openraft::impls::leader_id_std::LeaderId;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::de::DeserializeOwned;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use unum_proto::model::ReplicaId;
 
 use crate::log::codec::{Ids, MembershipRecord, from_ids, ids, log_id, term};
-use crate::types::{CommandBytes, Entry, SnapshotMeta, StoredMembership, TypeConfig, Vote};
+use crate::types::{CommandBytes, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 
 const VERSION: u8 = 2;
 
@@ -129,45 +129,106 @@ impl Message for AppendEntriesRequest<TypeConfig> {
     }
 }
 
+/// The reply to AppendEntries. Unlike openraft's result, it does not repeat log IDs from the request.
+pub(super) enum AppendReply {
+    Success,
+    PartialSuccess(Option<LogId>),
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl AppendReply {
+    /// `last` is the request's [`last_log_id`].
+    pub(super) fn new(result: AppendResult<TypeConfig>, last: Option<LogId>) -> Self {
+        match result {
+            Ok(matched) if matched == last => Self::Success,
+            Ok(matched) => Self::PartialSuccess(matched),
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+
+    /// Fails if no correct follower could give this reply to `request`.
+    pub(super) fn result_of(
+        self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendResult<TypeConfig>, String> {
+        let last = last_log_id(request);
+        Ok(match self {
+            Self::Success => Ok(last),
+            Self::PartialSuccess(matched) if matched < request.prev_log_id || matched > last => {
+                return Err(format!("acknowledged {matched:?}, but was only sent entries up to {last:?}"));
+            }
+            Self::PartialSuccess(matched) => Ok(matched),
+            Self::Conflict => {
+                let log_id = request.prev_log_id.ok_or("reported a conflict before the first entry")?;
+                Err(AppendError::Conflict { log_id, hint: None })
+            }
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
+}
+
+/// The entry up to which a follower's log matches after it accepts all of `request`.
+pub(super) fn last_log_id(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
+    request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id)
+}
+
 #[derive(Serialize, Deserialize)]
-pub(super) enum AppendResult {
+pub(super) enum PackedAppendReply {
     Success,
     PartialSuccess(Ids),
     Conflict,
     HigherVote(PackedVote),
 }
 
-impl Message for AppendEntriesResponse<TypeConfig> {
-    type Layout = AppendResult;
+impl Message for AppendReply {
+    type Layout = PackedAppendReply;
 
-    fn pack(&self) -> AppendResult {
+    fn pack(&self) -> PackedAppendReply {
         match self {
-            Self::Success => AppendResult::Success,
-            Self::PartialSuccess(matched) => AppendResult::PartialSuccess(ids(*matched)),
-            Self::Conflict => AppendResult::Conflict,
-            Self::HigherVote(vote) => AppendResult::HigherVote(vote.pack()),
+            Self::Success => PackedAppendReply::Success,
+            Self::PartialSuccess(matched) => PackedAppendReply::PartialSuccess(ids(*matched)),
+            Self::Conflict => PackedAppendReply::Conflict,
+            Self::HigherVote(vote) => PackedAppendReply::HigherVote(vote.pack()),
         }
     }
 
-    fn unpack(result: AppendResult) -> Result<Self, String> {
-        Ok(match result {
-            AppendResult::Success => Self::Success,
-            AppendResult::PartialSuccess(matched) => Self::PartialSuccess(from_ids(matched)),
-            AppendResult::Conflict => Self::Conflict,
-            AppendResult::HigherVote(vote) => Self::HigherVote(Vote::unpack(vote)?),
+    fn unpack(reply: PackedAppendReply) -> Result<Self, String> {
+        Ok(match reply {
+            PackedAppendReply::Success => Self::Success,
+            PackedAppendReply::PartialSuccess(matched) => Self::PartialSuccess(from_ids(matched)),
+            PackedAppendReply::Conflict => Self::Conflict,
+            PackedAppendReply::HigherVote(vote) => Self::HigherVote(Vote::unpack(vote)?),
         })
     }
 }
 
-impl Message for VoteRequest<TypeConfig> {
+/// A vote or pre-vote request. It does not name the leader that authorized a transfer; the receiver learns that from the
+/// leader's own announcement.
+pub(super) struct Candidacy {
+    pub request: VoteRequest<TypeConfig>,
+    pub follows_transfer: bool,
+}
+
+impl From<&VoteRequest<TypeConfig>> for Candidacy {
+    fn from(request: &VoteRequest<TypeConfig>) -> Self {
+        Self {
+            request: VoteRequest::new(request.vote, request.last_log_id),
+            follows_transfer: request.leadership_transfer_from.is_some(),
+        }
+    }
+}
+
+impl Message for Candidacy {
     type Layout = (PackedVote, Ids, bool);
 
     fn pack(&self) -> Self::Layout {
-        (self.vote.pack(), ids(self.last_log_id), self.leadership_transfer)
+        (self.request.vote.pack(), ids(self.request.last_log_id), self.follows_transfer)
     }
 
-    fn unpack((vote, last, leadership_transfer): Self::Layout) -> Result<Self, String> {
-        Ok(Self { vote: Vote::unpack(vote)?, last_log_id: from_ids(last), leadership_transfer })
+    fn unpack((vote, last, follows_transfer): Self::Layout) -> Result<Self, String> {
+        Ok(Self { request: VoteRequest::new(Vote::unpack(vote)?, from_ids(last)), follows_transfer })
     }
 }
 
@@ -254,5 +315,26 @@ impl Message for TransferLeaderResponse<TypeConfig> {
                 Err(TransferLeaderError::LogNotFlushed { expected: from_ids(expected), actual: from_ids(actual) })
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn append_results_survive_the_reply_unless_they_are_impossible() {
+        let at = |index| Some(log_id(1, index));
+        let vote = Vote::new_committed(1, 1.into());
+        let entries = [5, 6].map(|index| Entry::new(log_id(1, index), EntryPayload::Blank)).into();
+        let request = AppendEntriesRequest { vote, prev_log_id: at(4), entries, leader_commit: None };
+        let conflict = AppendError::Conflict { log_id: log_id(1, 4), hint: None };
+        for result in [Ok(at(4)), Ok(at(5)), Ok(at(6)), Err(conflict), Err(AppendError::HigherVote(vote))] {
+            assert_eq!(AppendReply::new(result.clone(), at(6)).result_of(&request), Ok(result));
+        }
+        for matched in [None, at(3), at(7)] {
+            assert!(AppendReply::PartialSuccess(matched).result_of(&request).is_err(), "{matched:?}");
+        }
+        assert!(AppendReply::Conflict.result_of(&AppendEntriesRequest { prev_log_id: None, ..request }).is_err());
     }
 }

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::entry::RaftEntry;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, EntryPayload};
 use unum_common::fixtures::{hex, released};
 use unum_proto::model::ReplicaId;
 
-use super::codec::{self, Message};
+use super::codec::{self, AppendReply, Candidacy, Message};
 use crate::log::codec::log_id;
 use crate::types::{CommandBytes, Entry, Membership, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 
@@ -23,7 +23,6 @@ fn line<T: Message>(name: &str, message: T) -> String {
 
 #[test]
 fn raft_messages_are_encoded_as_in_earlier_releases() {
-    type Appended = AppendEntriesResponse<TypeConfig>;
     type Transferred = TransferLeaderResponse<TypeConfig>;
     let (vote, candidate) = (Vote::new_committed(300, 2.into()), Vote::new(301, 3.into()));
     let (early, late) = (Some(log_id(7, 70_000)), Some(log_id(8, 70_001)));
@@ -42,21 +41,19 @@ fn raft_messages_are_encoded_as_in_earlier_releases() {
         entries,
         leader_commit,
     };
-    let candidacy = |last_log_id, leadership_transfer| VoteRequest::<TypeConfig> {
-        vote: candidate,
-        last_log_id,
-        leadership_transfer,
+    let candidacy = |last_log_id, leadership_transfer_from| {
+        Candidacy::from(&VoteRequest { vote: candidate, last_log_id, leadership_transfer_from })
     };
     let snapshot = SnapshotMeta { last_log_id: late, last_membership: StoredMembership::new(early, membership) };
     let current = [
         line("append", append(late, entries, early)),
         line("heartbeat", append(None, Vec::new(), None)),
-        line("appended", Appended::Success),
-        line("appended partly", Appended::PartialSuccess(late)),
-        line("conflict", Appended::Conflict),
-        line("higher vote", Appended::HigherVote(candidate)),
-        line("vote", candidacy(None, false)),
-        line("vote after transfer", candidacy(late, true)),
+        line("appended", AppendReply::Success),
+        line("appended partly", AppendReply::PartialSuccess(late)),
+        line("conflict", AppendReply::Conflict),
+        line("higher vote", AppendReply::HigherVote(candidate)),
+        line("vote", candidacy(None, None)),
+        line("vote after transfer", candidacy(late, Some(vote))),
         line("vote granted", VoteResponse::<TypeConfig>::new(candidate, None, true)),
         line("vote denied", VoteResponse::<TypeConfig>::new(vote, late, false)),
         line("snapshot", (vote, snapshot)),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteResponse};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use unum_proto::model::{ClusterId, ReplicaId};
@@ -13,7 +13,7 @@ use unum_proto::wire::{OwnsReply, OwnsRequest, RaftMessage};
 use unum_storage::StoreId;
 
 use super::channels::Destination;
-use super::codec::{self, Message};
+use super::codec::{self, AppendReply, Candidacy, Message};
 use super::error::InboundError;
 use super::leader_check::Transfers;
 use super::peer_client::PeerClient;
@@ -21,7 +21,6 @@ use super::roster::Roster;
 use super::store_ids::Peers;
 use super::validate::InvalidMessage;
 use super::{leader_check, validate};
-use crate::cancel_safe;
 use crate::log::codec::log_id;
 use crate::log::fingerprint::Fingerprint;
 use crate::log::store::{LoggedTerms, StoredVote};
@@ -279,7 +278,7 @@ impl Inbound {
     pub async fn append_entries(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
         let (from, request) = self.open::<AppendEntriesRequest<TypeConfig>>(&message).await?;
         if let Err(higher) = self.known.standing.follows(request.vote.leader_id.term, self.has())? {
-            return self.reply(Ok::<_, String>(AppendEntriesResponse::<TypeConfig>::HigherVote(higher)));
+            return self.reply(Ok::<_, String>(AppendReply::HigherVote(higher)));
         }
         validate::append(&request, from, self.known_term())?;
         // A deposed leader may legitimately have conflicting entries. Raft replies to it with the newer vote.
@@ -300,7 +299,7 @@ impl Inbound {
                     self.known.peers.differs_from(wrong.index, term).await;
                     // Make the leader backtrack, which reveals the first index at which the logs differ.
                     if request.prev_log_id == Some(wrong) {
-                        return self.reply(Ok::<_, String>(AppendEntriesResponse::<TypeConfig>::Conflict));
+                        return self.reply(Ok::<_, String>(AppendReply::Conflict));
                     }
                     // The leader retries immediately, so slow it down.
                     tokio::time::sleep(CONTRADICTED_PAUSE).await;
@@ -312,28 +311,30 @@ impl Inbound {
         if !is_old {
             *self.heard.lock() = Some(Instant::now());
         }
-        self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.append_entries(request).await }).await)
+        let last = codec::last_log_id(&request);
+        self.reply(self.raft.append_entries(request).await.map(|result| AppendReply::new(result, last)))
     }
 
     /// Handles RequestVote.
     pub async fn vote(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
-        let mut request = self.open_candidacy(&message).await?;
+        let Candidacy { mut request, follows_transfer } = self.open_candidacy(&message).await?;
         if let Err(given) = self.known.standing.votes(&request, self.has())? {
             return self.reply(Ok::<_, String>(self.denied(given)));
         }
         // A transfer overrides the leader's lease, so honor the flag only if the leader announced it.
-        request.leadership_transfer =
-            request.leadership_transfer && self.known.transfers.has_sent(request.vote.leader_id.voted_for).await;
-        self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.vote(request).await }).await)
+        if follows_transfer {
+            request.leadership_transfer_from = self.known.transfers.announcer(request.vote.leader_id.voted_for).await;
+        }
+        self.reply(self.raft.vote(request).await)
     }
 
     /// Handles a pre-vote, with which a candidate checks that it could win before it increments its term.
     pub async fn pre_vote(&self, message: RaftMessage) -> Result<RaftMessage, InboundError> {
-        let request = self.open_candidacy(&message).await?;
+        let request = self.open_candidacy(&message).await?.request;
         if let Err(given) = self.known.standing.votes(&request, self.has())? {
             return self.reply(Ok::<_, String>(self.denied(given)));
         }
-        self.reply(cancel_safe::call(&self.raft, |raft| async move { raft.pre_vote(request).await }).await)
+        self.reply(self.raft.pre_vote(request).await)
     }
 
     fn denied(&self, given: Vote) -> VoteResponse<TypeConfig> {
@@ -341,10 +342,10 @@ impl Inbound {
         VoteResponse::new(given, Some(log_id(term, index)), false)
     }
 
-    async fn open_candidacy(&self, message: &RaftMessage) -> Result<VoteRequest<TypeConfig>, InboundError> {
-        let (from, request) = self.open(message).await?;
-        validate::candidacy(&request, from, self.known_term())?;
-        Ok(request)
+    async fn open_candidacy(&self, message: &RaftMessage) -> Result<Candidacy, InboundError> {
+        let (from, candidacy) = self.open::<Candidacy>(message).await?;
+        validate::candidacy(&candidacy.request, from, self.known_term())?;
+        Ok(candidacy)
     }
 
     /// Handles the leader's announcement of a transfer to this or another replica.
@@ -356,10 +357,8 @@ impl Inbound {
             return Err(InboundError::Returning("it cannot become leader until it has caught up".into()));
         }
         if self.known.stored_vote.vote().as_ref() == Some(request.from_leader()) {
-            self.known.transfers.transferred(*request.to_node_id());
+            self.known.transfers.transferred(&request);
         }
-        self.reply(
-            cancel_safe::call(&self.raft, |raft| async move { raft.handle_transfer_leader(request).await }).await,
-        )
+        self.reply(self.raft.handle_transfer_leader(request).await)
     }
 }

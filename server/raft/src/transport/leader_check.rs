@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use openraft::raft::TransferLeaderRequest;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use unum_proto::model::ReplicaId;
@@ -19,7 +20,7 @@ use unum_proto::model::ReplicaId;
 use super::channels::Destination;
 use super::peer_client::PeerClient;
 use super::roster::Member;
-use crate::types::Vote;
+use crate::types::{TypeConfig, Vote};
 
 /// How long a transfer announcement stays valid: longer than an election.
 const TRANSFER_LIFETIME: Duration = Duration::from_secs(2);
@@ -30,23 +31,35 @@ const TRANSFER_WAIT: Duration = Duration::from_millis(100);
 /// The timeout for asking a peer how it voted.
 const WITNESS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The target of the latest leadership transfer. Clones share it.
+/// The latest leadership transfer. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct Transfers(Arc<watch::Sender<Option<(ReplicaId, Instant)>>>);
+pub struct Transfers(Arc<watch::Sender<Option<Transfer>>>);
+
+#[derive(Debug, Clone, Copy)]
+struct Transfer {
+    from: Vote,
+    to: ReplicaId,
+    at: Instant,
+}
 
 impl Transfers {
     /// Records the leader's announcement of a transfer.
-    pub fn transferred(&self, to: ReplicaId) {
-        self.0.send_replace(Some((to, Instant::now())));
+    pub(super) fn transferred(&self, request: &TransferLeaderRequest<TypeConfig>) {
+        self.0.send_replace(Some(Transfer {
+            from: *request.from_leader(),
+            to: *request.to_node_id(),
+            at: Instant::now(),
+        }));
     }
 
-    /// Whether the leader announced a transfer to `candidate`. Waits briefly for the announcement.
-    pub async fn has_sent(&self, candidate: ReplicaId) -> bool {
-        let mut transfer = self.0.subscribe();
-        let is_it = |transfer: &Option<(ReplicaId, Instant)>| {
-            transfer.is_some_and(|(to, at)| to == candidate && at.elapsed() < TRANSFER_LIFETIME)
+    /// The vote of the leader that announced a transfer to `candidate`. Waits briefly for the announcement.
+    pub(super) async fn announcer(&self, candidate: ReplicaId) -> Option<Vote> {
+        let mut latest = self.0.subscribe();
+        let is_it = |transfer: &Option<Transfer>| {
+            transfer.is_some_and(|transfer| transfer.to == candidate && transfer.at.elapsed() < TRANSFER_LIFETIME)
         };
-        tokio::time::timeout(TRANSFER_WAIT, transfer.wait_for(is_it)).await.is_ok_and(|sent| sent.is_ok())
+        let transfer = *tokio::time::timeout(TRANSFER_WAIT, latest.wait_for(is_it)).await.ok()?.ok()?;
+        transfer.map(|transfer| transfer.from)
     }
 }
 

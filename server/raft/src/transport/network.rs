@@ -11,8 +11,7 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use tonic::transport::Channel;
@@ -23,7 +22,7 @@ use unum_proto::wire::{RaftMessage, ReceivedRequest, SnapshotPart, SnapshotPiece
 use unum_storage::StoreId;
 
 use super::channels::{Channels, Destination, Purpose};
-use super::codec::{self, Message};
+use super::codec::{self, AppendReply, Candidacy, Message};
 use super::leader_check::Transfers;
 use super::store_ids::Peers;
 use super::{commit_notices, stop, validate};
@@ -209,7 +208,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         // openraft suggests the heartbeat interval as the timeout of every RPC, which would treat a disk stall as a
         // dead replica.
         let timeout = match self.purpose {
@@ -218,30 +217,22 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         };
         let referenced = [request.prev_log_id, request.leader_commit].into_iter().flatten();
         let fingerprints = referenced.filter_map(|id| self.network.log.fingerprint(id)).map(Into::into).collect();
-        let answer = self
+        let answer: AppendReply = self
             .call(RPCTypes::AppendEntries, timeout, &request, |mut client, message| async move {
                 client.append_entries(RaftMessage { fingerprints, ..message }).await
             })
             .await?;
-        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-        let checked = match &answer {
-            AppendEntriesResponse::HigherVote(vote) => self.check_vote(&request.vote, vote),
-            AppendEntriesResponse::PartialSuccess(matched) if *matched < request.prev_log_id || *matched > last => {
-                Err(self
-                    .invalid_response(format!("acknowledged {matched:?}, but was only sent entries up to {last:?}")))
-            }
-            AppendEntriesResponse::PartialSuccess(_)
-            | AppendEntriesResponse::Success
-            | AppendEntriesResponse::Conflict => Ok(()),
-        };
-        checked.map(|()| answer)
+        if let AppendReply::HigherVote(vote) = &answer {
+            self.check_vote(&request.vote, vote)?;
+        }
+        answer.result_of(&request).map_err(|why| self.invalid_response(why))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         requests: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + openraft::OptionalSend + Unpin + 'static,
     {
@@ -256,7 +247,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let vote = |mut client: ReplicaClient<Channel>, message| async move { client.vote(message).await };
-        let answer: VoteResponse<TypeConfig> = self.call(RPCTypes::Vote, option.hard_ttl(), &request, vote).await?;
+        let answer: VoteResponse<TypeConfig> =
+            self.call(RPCTypes::Vote, option.hard_ttl(), &Candidacy::from(&request), vote).await?;
         self.check_vote(&request.vote, &answer.vote)?;
         Ok(answer)
     }
@@ -267,7 +259,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let vote = |mut client: ReplicaClient<Channel>, message| async move { client.pre_vote(message).await };
-        let answer: VoteResponse<TypeConfig> = self.call(RPCTypes::Vote, option.hard_ttl(), &request, vote).await?;
+        let answer: VoteResponse<TypeConfig> =
+            self.call(RPCTypes::Vote, option.hard_ttl(), &Candidacy::from(&request), vote).await?;
         self.check_vote(&request.vote, &answer.vote)?;
         Ok(answer)
     }
@@ -310,7 +303,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         option: RPCOption,
     ) -> Result<openraft::raft::TransferLeaderResponse<TypeConfig>, RpcError> {
         // Record the transfer here too, so that this replica honors the target's vote request.
-        self.network.transfers.transferred(*request.to_node_id());
+        self.network.transfers.transferred(&request);
         self.call(RPCTypes::TransferLeader, option.hard_ttl(), &request, |mut client, message| async move {
             client.transfer_leader(message).await
         })

@@ -17,10 +17,8 @@ use super::error::InboundError;
 use super::inbound::Inbound;
 use super::validate;
 use super::validate::InvalidMessage;
-use crate::cancel_safe;
 use crate::snapshot::format::{Content, RaftSnapshot};
 use crate::snapshot::resume::Source;
-use crate::state_machine::Raft;
 use crate::types::{SnapshotMeta, Vote};
 
 /// The maximum size of a Raft snapshot received from a peer: ten times the largest catalog measured.
@@ -53,8 +51,7 @@ impl Inbound {
         // Check again: a conflict may have been detected during the transfer.
         self.check_state_of(&vote)?;
         let snapshot = RaftSnapshot { meta, content: Arc::new(content) }.ship();
-        let install = |raft: Raft| async move { raft.install_full_snapshot(vote, snapshot).await };
-        self.reply(cancel_safe::call(&self.raft, install).await)
+        self.reply(self.raft.install_full_snapshot(vote, snapshot).await)
     }
 
     /// Rejects a snapshot from a leader whose log conflicts with our committed entries, which may be the only copy.
