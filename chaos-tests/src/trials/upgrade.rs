@@ -1,6 +1,6 @@
 //! A rolling upgrade from the previous release under load, and planted bugs that the release fixtures must expose.
 //!
-//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 0.3.0 (0ba06a1).
+//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 0.4.0 (c9d87a92).
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(super) const TRIAL: Trial = Trial {
 };
 
 const PREVIOUS_RELEASE: &str = "UNUM_PREVIOUS_RELEASE";
-const PREVIOUS_LEVEL: FeatureLevel = FeatureLevel::V3;
+const PREVIOUS_LEVEL: FeatureLevel = FeatureLevel::V4;
 
 /// A short log, so that a restarted replica needs a Raft snapshot from the leader.
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
@@ -128,6 +128,7 @@ impl Upgrade {
     }
 
     async fn run(mut self, seed: u64) -> anyhow::Result<()> {
+        self.unum(Version::Old, &["sql", "-e", "CREATE COLLECTOR c ON TYPE agent EVERY '1m' AS 'SELECT 1 AS n'"])?;
         // In each pass, the first replica gets a snapshot from a leader of the other version.
         for version in [Version::New, Version::Old, Version::New] {
             for id in [3, 2, 1] {
@@ -143,10 +144,7 @@ impl Upgrade {
             }
             self.verify_service().await?;
         }
-        let collector = ["sql", "-e", "CREATE COLLECTOR c ON TYPE agent EVERY '1m' AS 'SELECT 1 AS n'"];
-        fails_with(self.unum(Version::Old, &collector), "feature level 4")?;
         self.finalize_with_a_crash(seed).await?;
-        self.unum(Version::Old, &collector)?;
         self.verify_service().await?;
         self.verify_old_binary_is_fenced().await?;
         self.verify_service().await?;
@@ -264,14 +262,14 @@ impl Upgrade {
         self.cluster.wait_until_answers(leader).await?;
         self.unum(Version::New, &["upgrade", "finalize"])?;
         let status = self.unum(Version::New, &["upgrade", "status"])?;
-        ensure!(status.contains("cluster feature level: 4"), "{status}");
+        ensure!(status.contains("cluster feature level: 5"), "{status}");
         Ok(())
     }
 
     /// The old binary neither opens a finalized directory nor becomes a voter, and it damages nothing by trying.
     async fn verify_old_binary_is_fenced(&mut self) -> anyhow::Result<()> {
         self.cluster.wait_until_answers(2).await?;
-        fails_with(self.replace(2, Version::Old).await, "format version 7")?;
+        fails_with(self.replace(2, Version::Old).await, "format version 8")?;
         self.install(Version::New)?;
         self.cluster.spawn(2)?;
         self.cluster.wait_until_answers(2).await?;

@@ -22,6 +22,11 @@ async fn feature_level_3_data_keeps_its_format_until_finalized() -> anyhow::Resu
     finalize(Fixture::open("0ba06a1", "history")?, FeatureLevel::V3).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn feature_level_4_data_keeps_its_format_until_finalized() -> anyhow::Result<()> {
+    finalize(Fixture::open("c9d87a92", "history")?, FeatureLevel::V4).await
+}
+
 async fn finalize(mut fixture: Fixture, released: FeatureLevel) -> anyhow::Result<()> {
     restore(&mut fixture, "backup")?;
     fixture.verify_rollback_is_possible(released).await?;
@@ -35,20 +40,20 @@ async fn finalize(mut fixture: Fixture, released: FeatureLevel) -> anyhow::Resul
     assert!(rejected.contains("start or remove replica 2"), "{rejected}");
     fixture.unum(&["member", "remove", "2"])?;
     for _ in 0..2 {
-        assert!(fixture.unum(&["upgrade", "finalize"])?.contains("feature level 4"));
+        assert!(fixture.unum(&["upgrade", "finalize"])?.contains("feature level 5"));
     }
     fixture.verify_results()?;
     let shown = fixture.unum(&["sql", "-e", "SELECT message FROM cluster_agents"])?;
     assert!(shown.contains("rename it to status_"), "{shown}");
     fixture.unum(&["backup", "save", "--history", fixture.path("finalized").to_str().unwrap()])?;
     fixture.cluster.kill(1)?;
-    assert!(fixture.check()?.contains("data format 7"));
+    assert!(fixture.check()?.contains("data format 8"));
 
     restore(&mut fixture, "finalized")?;
-    assert!(fixture.check()?.contains("data format 7"));
+    assert!(fixture.check()?.contains("data format 8"));
     fixture.cluster.forget(2);
     fixture.cluster.start_all().await?;
-    assert!(fixture.unum(&["upgrade", "status"])?.contains("cluster feature level: 4"));
+    assert!(fixture.unum(&["upgrade", "status"])?.contains("cluster feature level: 5"));
     fixture.verify_results()
 }
 

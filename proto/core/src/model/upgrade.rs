@@ -17,8 +17,10 @@ impl FeatureLevel {
     pub const V3: Self = Self(3);
     /// The level of version 0.4.0.
     pub const V4: Self = Self(4);
+    /// The level of version 0.5.0.
+    pub const V5: Self = Self(5);
     /// The highest level that this build supports.
-    pub const NEWEST: Self = Self::V4;
+    pub const NEWEST: Self = Self::V5;
 
     /// The level with this number. 0, the value of an absent protobuf field, means level 1.
     pub fn new(number: u32) -> Self {
