@@ -9,10 +9,10 @@ use tokio::sync::watch;
 use unum_common::disk::DiskSpace;
 use unum_common::runtime::{DedicatedRuntime, run_on};
 use unum_common::tasks::TaskGroup;
-use unum_host::Program;
+use unum_host::{Program, memory};
 use unum_proto::model::NodeKey;
 use unum_proto::pki::tls::{Certificates, PresentedCertificate};
-use unum_raft::{AlarmKind, Group, Member};
+use unum_raft::{AlarmKind, Group, Member, Resources};
 use unum_sdk::Invalid;
 use unum_storage::{Batch, DataDir, Tree};
 
@@ -198,8 +198,8 @@ impl Replica {
         let consensus = unum_raft::Options { told_of, founders, copied_to, ..options.consensus.clone() };
         let raft_thread = DedicatedRuntime::start("unum-raft").context("cannot start the Raft thread")?;
         let peers = peers.moved_to(&raft_thread.handle()).context("cannot move the peer port to the Raft thread")?;
-        let (group, group_tasks) =
-            Group::start_on(raft_thread.handle(), consensus.clone(), identity, data_dir.store.clone()).await?;
+        let resources = Resources { runtime: raft_thread.handle(), memory_limit_bytes: memory::limit_bytes() };
+        let (group, group_tasks) = resources.start(consensus.clone(), identity, data_dir.store.clone()).await?;
         let mut served = [client_addr, peer_addr, http_addr].into_iter().chain(mysql_addr);
         if options.is_insecure && !served.all(|addr| addr.ip().is_loopback()) {
             tracing::warn!("started with --insecure: authentication is disabled and every client has full access");

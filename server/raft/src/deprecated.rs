@@ -1,15 +1,39 @@
 //! Method names of earlier releases.
 
-use tonic::transport::Channel;
-use unum_proto::model::ReplicaId;
+use std::io;
 
-use crate::error::ProposeError;
-use crate::group::Group;
+use futures::future::BoxFuture;
+use tokio::runtime::Handle;
+use tonic::transport::Channel;
+use unum_common::scratch_file::ScratchFile;
+use unum_proto::model::ReplicaId;
+use unum_storage::{Identity, Store};
+
+use crate::error::{ProposeError, StartError};
+use crate::group::{Group, Options, Resources, Tasks};
 use crate::membership::eviction::Stop;
+use crate::snapshot::format::Content;
 use crate::transport::roster::Member;
 use crate::transport::{Channels, Destination, Peers};
 
+impl Content {
+    #[doc(hidden)]
+    pub fn received(file: ScratchFile, revision: u64) -> io::Result<Self> {
+        Self::from_peer(file, revision, Resources::physical_memory_bytes())
+    }
+}
+
 impl Group {
+    #[doc(hidden)]
+    pub fn start_on(
+        runtime: Handle,
+        options: Options,
+        identity: Identity,
+        store: Store,
+    ) -> BoxFuture<'static, Result<(Self, Tasks), StartError>> {
+        Resources { runtime, memory_limit_bytes: Resources::physical_memory_bytes() }.start(options, identity, store)
+    }
+
     #[doc(hidden)]
     pub fn told_of(&self, members: Vec<Member>) {
         self.trust_members(members);

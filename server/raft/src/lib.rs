@@ -71,7 +71,7 @@ mod types;
 #[doc(hidden)]
 pub use DurableState as Had;
 pub use error::{BarrierError, Failure, ProposeError, StartError};
-pub use group::{Group, Options, StateReader, Tasks, Timing};
+pub use group::{Group, Options, Resources, StateReader, Tasks, Timing};
 pub use health::alarm::{Alarm, AlarmKind};
 pub use health::gossip::ReportError;
 pub use health::progress::Progress;

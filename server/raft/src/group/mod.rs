@@ -19,7 +19,7 @@ use unum_storage::{Identity, Store};
 
 use self::leadership::Leadership;
 pub(crate) use self::start::open;
-pub use self::start::{Options, Tasks, Timing};
+pub use self::start::{Options, Resources, Tasks, Timing};
 use crate::applied_state::AppliedState;
 use crate::error::{Failure, ProposeError};
 use crate::health::alarm::Alarms;

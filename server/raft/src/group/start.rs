@@ -101,23 +101,42 @@ impl Options {
 /// Named background tasks that the caller must run for the lifetime of the replica.
 pub type Tasks = Vec<(&'static str, BoxFuture<'static, ()>)>;
 
+/// What the process provides to Raft.
+#[derive(Debug)]
+pub struct Resources {
+    /// Runs Raft, its connections and its [`Tasks`]. Only the read barrier and its connection stay on the caller's
+    /// runtime, with the queries.
+    pub runtime: Handle,
+    /// The memory that the process may use, which bounds a received Raft snapshot.
+    pub memory_limit_bytes: u64,
+}
+
+impl Resources {
+    /// Starts the replica from what its store holds.
+    // An `async fn` is compiled in each crate that polls it. The box keeps openraft's core in this one.
+    pub fn start(
+        self,
+        options: Options,
+        identity: Identity,
+        store: Store,
+    ) -> BoxFuture<'static, Result<(Group, Tasks), StartError>> {
+        let starting = Group::start_here(options, identity, store, Handle::current(), self.memory_limit_bytes);
+        Box::pin(run_on(self.runtime, Box::pin(starting)))
+    }
+
+    /// The memory limit for callers that specify none.
+    pub(crate) fn physical_memory_bytes() -> u64 {
+        const UNKNOWN: u64 = 4 * 1024 * 1024 * 1024;
+        let Ok(mut system) = sysinfo::System::new() else { return UNKNOWN };
+        system.refresh_memory();
+        if system.total_memory() > 0 { system.total_memory() } else { UNKNOWN }
+    }
+}
+
 impl Group {
     /// Starts the replica from what its store holds, on the current runtime.
     pub async fn start(options: &Options, identity: Identity, store: Store) -> Result<(Self, Tasks), StartError> {
         Self::start_on(Handle::current(), options.clone(), identity, store).await
-    }
-
-    /// Like [`Group::start`], but Raft, its connections and the returned tasks run on `runtime`. Only the read barrier
-    /// and its connection stay on the current runtime, with the queries.
-    // An `async fn` is compiled in each crate that polls it. The box keeps openraft's core in this one.
-    #[doc(hidden)]
-    pub fn start_on(
-        runtime: Handle,
-        options: Options,
-        identity: Identity,
-        store: Store,
-    ) -> BoxFuture<'static, Result<(Self, Tasks), StartError>> {
-        Box::pin(run_on(runtime, Box::pin(Self::start_here(options, identity, store, Handle::current()))))
     }
 
     /// openraft spawns its tasks on the runtime that polls this future.
@@ -126,6 +145,7 @@ impl Group {
         identity: Identity,
         store: Store,
         readers: Handle,
+        memory_limit_bytes: u64,
     ) -> Result<(Self, Tasks), StartError> {
         let Identity { cluster_id, replica, store_id } = identity;
         let (log_store, state_machine, peers) = open(replica, store_id, store.clone(), options.scratch.clone()).await?;
@@ -183,6 +203,7 @@ impl Group {
             logged_terms,
             standing: standing.clone(),
             scratch: options.scratch.clone(),
+            memory_limit_bytes,
         };
         let inbound = Inbound::new(raft.clone(), known);
         let sources = (usage.clone(), Arc::clone(&newest));

@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use unum_catalog::{Record, RecordKey, State};
 use unum_common::scratch_file::ScratchFile;
-use unum_host::memory;
 use unum_proto::model::FeatureLevel;
 
 use crate::types::{SnapshotMeta, TypeConfig};
@@ -62,11 +61,6 @@ struct Header {
     state_hash: u64,
 }
 
-/// The maximum decompressed size of a received snapshot.
-fn bytes_max() -> u64 {
-    memory::limit_bytes() / MEMORY_SHARE
-}
-
 fn invalid(why: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("raft snapshot: {why}"))
 }
@@ -103,8 +97,8 @@ impl Content {
     /// # Errors
     ///
     /// As for [`Content::read`], with a size limit derived from this replica's memory.
-    pub fn received(file: ScratchFile, revision: u64) -> io::Result<Self> {
-        Self::read(file, revision, bytes_max())
+    pub(crate) fn from_peer(file: ScratchFile, revision: u64, memory_limit_bytes: u64) -> io::Result<Self> {
+        Self::read(file, revision, memory_limit_bytes / MEMORY_SHARE)
     }
 
     /// Decodes a snapshot file and verifies its revision and state hash.

@@ -73,6 +73,7 @@ pub(crate) struct LocalState {
     pub standing: VoteGuard,
     /// Where raft snapshots are written while they are received.
     pub scratch: PathBuf,
+    pub memory_limit_bytes: u64,
 }
 
 impl Inbound {
