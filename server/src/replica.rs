@@ -450,8 +450,13 @@ impl Replica {
 
     /// Shuts down gracefully: transfers leadership, stops serving, stops Raft, then flushes the store.
     pub async fn stop(self) -> anyhow::Result<()> {
-        let replica = self.group.replica();
         self.hand_over().await;
+        self.stop_without_transfer().await
+    }
+
+    /// Like [`Self::stop`], for when the whole cluster stops and no replica could take over.
+    pub(crate) async fn stop_without_transfer(self) -> anyhow::Result<()> {
+        let replica = self.group.replica();
         self.tasks.stop().await;
         self.group.shutdown().await;
         self.data_dir.close().await?;

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use futures::FutureExt;
+use futures::future::try_join_all;
 use unum_host::{Program, signal};
 use unum_proto::model::ReplicaId;
 use unum_repl::{Format, Script};
@@ -72,14 +73,16 @@ pub async fn run_scenario(
     let peers = listeners.iter().map(|listener| listener.peer_addr().to_string());
     let founders: BTreeMap<_, _> = (1..).map(ReplicaId::from).zip(peers).collect();
     let entry = Entry::Founds { cluster_id: rand::random::<NonZeroU64>().into(), founders };
-    let mut replicas = Vec::new();
+    let mut starting = Vec::new();
     for (listeners, id) in listeners.into_iter().zip(1..) {
         // Unused, because the listeners are already bound.
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let flags = Flags::new(ReplicaId::from(id), dir.path().join(id.to_string()), listen, listen);
         let options = Options { entry: entry.clone(), ..config::build(flags, File::default())? };
-        replicas.push(Replica::start(options, listeners, telemetry.clone(), program, &|_| {}).await?);
+        starting.push(Replica::start(options, listeners, telemetry.clone(), program, &|_| {}));
     }
+    // A starting replica waits for its peers, so all must start together.
+    let replicas = try_join_all(starting).await?;
     let client = Client::connect(addresses.clone()).await?;
     let node = self::program::start(&addresses)?;
     let used = tokio::select! {
@@ -90,9 +93,7 @@ pub async fn run_scenario(
         _ = stop => Ok(()),
     };
     tokio::task::spawn_blocking(move || node.stop()).await?;
-    for replica in replicas {
-        replica.stop().await?;
-    }
+    try_join_all(replicas.into_iter().map(Replica::stop_without_transfer)).await?;
     dir.close().context("the temporary directory cannot be removed")?;
     used
 }
