@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use prost::Message;
+use protox::prost_reflect::prost_types::FileDescriptorSet;
 
 /// The files that a publisher needs.
 const PUBLISHER_FILES: [&str; 6] = ["access", "admin", "config", "data", "ingest", "sessions"];
@@ -13,7 +14,6 @@ const OTHER_FILES: [&str; 8] = ["collectors", "export", "founding", "history", "
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // `cargo package` copies the files through the symbolic link `proto`, which a checkout on Windows may lack.
     let root = if Path::new("proto").is_dir() { "proto" } else { "../proto" };
-    println!("cargo:rerun-if-changed={root}");
     let is_full = cfg!(feature = "full");
     let mut names = PUBLISHER_FILES.to_vec();
     if is_full {
@@ -21,8 +21,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         names.sort_unstable();
     }
     let descriptors = protox::compile(names.iter().map(|name| format!("unum/v1/{name}.proto")), [root])?;
-    let out = PathBuf::from(std::env::var("OUT_DIR")?).join("unum_descriptor.bin");
-    std::fs::write(&out, descriptors.encode_to_vec())?;
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    track(&descriptors, root, &out)?;
+    std::fs::write(out.join("unum_descriptor.bin"), descriptors.encode_to_vec())?;
     tonic_prost_build::configure()
         .build_server(is_full)
         // Use ordered maps, so that equal messages encode to equal bytes.
@@ -33,7 +34,20 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .compile_fds(descriptors)?;
     if is_full {
         let stored = ["catalog", "history", "rollouts", "rules"].map(|name| format!("unum/storage/{name}.proto"));
-        tonic_prost_build::configure().compile_fds(protox::compile(stored, [root])?)?;
+        let descriptors = protox::compile(stored, [root])?;
+        track(&descriptors, root, &out)?;
+        tonic_prost_build::configure().compile_fds(descriptors)?;
+    }
+    Ok(())
+}
+
+/// Reruns this script when one of the compiled files changes. `.ci/freshness` compares them with the copies.
+fn track(descriptors: &FileDescriptorSet, root: &str, out: &Path) -> std::io::Result<()> {
+    for name in descriptors.file.iter().map(|file| file.name()).filter(|name| name.starts_with("unum/")) {
+        println!("cargo:rerun-if-changed={root}/{name}");
+        let copy = out.join("sources").join(name);
+        std::fs::create_dir_all(copy.parent().unwrap_or(out))?;
+        std::fs::write(copy, std::fs::read(Path::new(root).join(name))?)?;
     }
     Ok(())
 }

@@ -19,6 +19,14 @@ pub mod third_party;
 
 use unum_client::Error;
 
+/// The absolute path of a file in the repository.
+///
+/// Checkouts can share a build, so Cargo names the checkout at run time. Without Cargo, it is the one that was compiled.
+pub fn source_path(path: &str) -> String {
+    let package = std::env::var("CARGO_MANIFEST_DIR").unwrap_or_else(|_| env!("CARGO_MANIFEST_DIR").to_owned());
+    format!("{package}/../{path}")
+}
+
 /// Asserts that `result` is an error whose message contains `expected`.
 #[track_caller]
 pub fn assert_fails<T>(result: Result<T, impl std::fmt::Display>, expected: &str) {

@@ -7,9 +7,10 @@ use unum_client::FeatureLevel;
 
 use crate::harness::cluster::{Cluster, Setup, binary, run};
 use crate::harness::host::sh;
+use crate::harness::source_path;
 
-/// The directory with one subdirectory per release.
-pub const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/tests/releases");
+/// The directory with one subdirectory per release, for [`source_path`].
+pub const RELEASES: &str = "server/tests/releases";
 
 /// A fixture, unpacked into the directory of a single-replica cluster that is not running yet.
 #[derive(Debug)]
@@ -30,7 +31,8 @@ impl Fixture {
         let env = setup.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let (certificates, encrypted) = (matches!(kind, "users" | "agent" | "secrets"), kind.ends_with("encrypted"));
         let cluster = Cluster::prepare_with(Setup { certificates, encrypted, ..setup })?;
-        sh("tar", &["-xzf", &format!("{RELEASES}/{release}/{kind}.tar.gz"), "-C", &cluster.dir().to_string_lossy()])?;
+        let archive = source_path(&format!("{RELEASES}/{release}/{kind}.tar.gz"));
+        sh("tar", &["-xzf", &archive, "-C", &cluster.dir().to_string_lossy()])?;
         std::fs::rename(cluster.dir().join("data"), &cluster.member(1).data_dir)?;
         Ok(Self { cluster, env })
     }

@@ -13,6 +13,7 @@ use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{Cluster, Process, binary, run, until};
 use crate::harness::databases::{self, Database, Kind};
 use crate::harness::host::print_line;
+use crate::harness::source_path;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "fleet",
@@ -149,7 +150,7 @@ async fn sustained(_: u64) -> anyhow::Result<()> {
 
 /// Runs a benchmark of `.ci/bench` with the binaries of this build.
 pub(super) async fn bench_script(args: &[&str]) -> anyhow::Result<()> {
-    let mut command = std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/bench"));
+    let mut command = std::process::Command::new(source_path(".ci/bench"));
     command.args(args).arg("--binaries").arg(binary("unum")?.with_file_name(""));
     let status = tokio::task::spawn_blocking(move || command.status()).await??;
     ensure!(status.success(), ".ci/bench {}: {status}", args.join(" "));

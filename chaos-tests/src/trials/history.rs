@@ -9,6 +9,7 @@ use super::trial::{Trial, cannot_run, case};
 use crate::faults::disk::cut_power;
 use crate::harness::cluster::{Cluster, Process, Setup, binary, free_address, run, until};
 use crate::harness::host::{missing, print_line};
+use crate::harness::source_path;
 use crate::sample_model::{Model, samples_where};
 use crate::violation::Violation;
 
@@ -74,7 +75,7 @@ async fn spark_reads_two_clusters_from_s3(_: u64) -> anyhow::Result<()> {
         }
     }
 
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/export/spark.py");
+    let script = &source_path("chaos-tests/tests/compat/export/spark.py");
     let args = ["--master", "local-cluster[2,1,1024]", "--packages", HADOOP_AWS, script, &address];
     let output = run(Path::new("spark-submit"), &args, "")?;
     let result = output.stdout.lines().find_map(|line| line.strip_prefix("result: "));

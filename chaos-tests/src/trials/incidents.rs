@@ -8,6 +8,7 @@ use tokio::process::Command;
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::{binary, ports};
 use crate::harness::host::{missing, sh};
+use crate::harness::source_path;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "incidents",
@@ -50,7 +51,7 @@ async fn record(arguments: &[&str], timeout: &str, seed: u64) -> anyhow::Result<
         .args([format!("--seed={seed}"), format!("--port={}", ports::free_in_a_row(PORTS)?)])
         .arg("--bin")
         .arg(unumd.parent().context("unumd has no parent directory")?)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(source_path("chaos-tests"))
         .status()
         .await?;
     if !status.success() {

@@ -8,6 +8,7 @@ use tokio::process::Command;
 use super::trial::{Trial, cannot_run, case};
 use crate::harness::cluster::binary;
 use crate::harness::host::missing;
+use crate::harness::source_path;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "kubernetes",
@@ -22,7 +23,7 @@ async fn manual_works_on_a_real_kubelet(_: u64) -> anyhow::Result<()> {
     let status = Command::new("timeout")
         .args(["--foreground", "58m", "python3", "-B", "-m", "k8s", "--bin"])
         .arg(unumd.parent().context("unumd has no parent directory")?)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .current_dir(source_path("chaos-tests"))
         .status()
         .await?;
     ensure!(status.success(), "the driver ended with {status}");

@@ -18,6 +18,7 @@ use rand::{Rng, SeedableRng};
 use serde_json::Value as Json;
 use unum_chaos_tests::harness::cluster::{binary, until};
 use unum_chaos_tests::harness::host::{is_installed, print_line, skip};
+use unum_chaos_tests::harness::source_path;
 use unum_client::Program;
 use unum_client::config::file::{ConfigFile, Format};
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType};
@@ -33,7 +34,7 @@ struct StockFile {
 }
 
 fn shipped() -> Vec<StockFile> {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let here = PathBuf::from(source_path("chaos-tests"));
     let data = here.join("tests/compat/config_files");
     let file = |kind, path: PathBuf, needs| StockFile { kind, path, needs };
     vec![
@@ -64,7 +65,7 @@ type Settings = BTreeMap<String, (String, String)>;
 
 impl ReferenceParser {
     fn start(postgres: Option<&Postgres>) -> anyhow::Result<Self> {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat/config_files/judge.py");
+        let script = PathBuf::from(source_path("chaos-tests/tests/compat/config_files/judge.py"));
         let mut command = Command::new("python3");
         command.arg(script).stdin(Stdio::piped()).stdout(Stdio::piped());
         if let Some(postgres) = postgres {

@@ -10,9 +10,9 @@ use anyhow::{Result, ensure};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, ports, run, until_in};
 use unum_chaos_tests::harness::databases::{Database, Kind, unavailable};
 use unum_chaos_tests::harness::host::{missing, skip};
-use unum_chaos_tests::harness::third_party;
+use unum_chaos_tests::harness::{source_path, third_party};
 
-const CONSOLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/console");
+const CONSOLE: &str = "server/console";
 
 const PASSWORD: &str = "correct horse";
 
@@ -90,7 +90,7 @@ async fn incidents_on_real_databases_are_charted_and_explained() -> Result<()> {
 
 /// Reports a skip if a prerequisite is missing.
 fn skips() -> bool {
-    let has_packages = Path::new(CONSOLE).join("node_modules/playwright-core").exists();
+    let has_packages = Path::new(&source_path(CONSOLE)).join("node_modules/playwright-core").exists();
     let packages = (!has_packages).then(|| "the console's packages are not installed; run .ci/console".to_owned());
     missing(false, &["node", "chromium", "nginx"]).or(packages).inspect(|why| skip(why)).is_some()
 }
@@ -99,8 +99,9 @@ fn skips() -> bool {
 async fn run_browser_tests(cluster: &Cluster, name: &str, args: Vec<String>) -> Result<()> {
     let node = Path::new("node");
     // Node.js finds the packages only from inside the console's directory.
-    let out = format!("{CONSOLE}/.out/{name}");
-    let built = run(node, &[&format!("{CONSOLE}/scripts/build-tests.js"), &out], "")?;
+    let console = source_path(CONSOLE);
+    let out = format!("{console}/.out/{name}");
+    let built = run(node, &[&format!("{console}/scripts/build-tests.js"), &out], "")?;
     ensure!(built.code == Some(0), "{}", built.stderr);
 
     let mut words = vec!["--enable-source-maps".to_owned(), "--test-reporter=spec".to_owned()];

@@ -7,9 +7,9 @@ use unum_chaos_tests::harness::cluster::{Cluster, Setup, run};
 use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::harness::third_party;
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/flight_clients/clients.py");
+const SCRIPT: &str = "tests/compat/flight_clients/clients.py";
 
-const JAVA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/flight_clients/java/Clients.java");
+const JAVA: &str = "tests/compat/flight_clients/java/Clients.java";
 
 /// Runs the Java client, or reports a skip if its driver is missing.
 fn java(cluster: &Cluster, more: &[&str]) -> anyhow::Result<()> {

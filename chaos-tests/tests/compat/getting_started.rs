@@ -7,13 +7,14 @@ use unum_chaos_tests::harness::cluster::ports;
 use unum_chaos_tests::harness::databases::{Database, Kind};
 use unum_chaos_tests::harness::host::{missing, skip};
 use unum_chaos_tests::harness::manual::{Block, PORT_COUNT, Page, Shell, map_ports, read, root};
+use unum_chaos_tests::harness::source_path;
 
 use crate::add_database::require_passwords;
 
-const CONSOLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/console");
+const CONSOLE: &str = "server/console";
 
 async fn postgres() -> Result<Option<Database>> {
-    let has_packages = Path::new(CONSOLE).join("node_modules/playwright-core").exists();
+    let has_packages = Path::new(&source_path(CONSOLE)).join("node_modules/playwright-core").exists();
     let packages = (!has_packages).then(|| "the console's packages are not installed; run .ci/console".to_owned());
     if let Some(why) = missing(false, &["bash", "node", "chromium"]).or(packages) {
         skip(&why);
@@ -44,9 +45,10 @@ fn commands(page: &str, heading: &str) -> Result<Vec<String>> {
 
 /// Runs `server/console/test/browser/first-database.test.ts`.
 fn check_console(shell: &mut Shell, name: &str, arguments: &str) -> Result<()> {
-    let out = format!("{CONSOLE}/.out/{name}");
+    let console = source_path(CONSOLE);
+    let out = format!("{console}/.out/{name}");
     let test = format!("node --test-reporter=spec '{out}/browser/first-database.test.js' {arguments}");
-    shell.output(&format!("node '{CONSOLE}/scripts/build-tests.js' '{out}'\n{test} >browser.log")).map(drop)
+    shell.output(&format!("node '{console}/scripts/build-tests.js' '{out}'\n{test} >browser.log")).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use unum_chaos_tests::harness::host::{sh, skip_unless};
 use unum_chaos_tests::harness::proxy::{self, Pipe};
 use unum_chaos_tests::harness::query::{first, number, texts};
 
-const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/examples/go");
+const SOURCE: &str = "../client/examples/go";
 
 /// A command that fails unless Go, the modules and the generated code are present.
 const PROBE: [&str; 6] = ["go", "-C", SOURCE, "list", "-deps", "."];

@@ -5,12 +5,12 @@ use std::path::Path;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, binary, run, until};
 use unum_chaos_tests::harness::host::{missing, skip};
 use unum_chaos_tests::harness::namespace::Namespace;
-use unum_chaos_tests::harness::third_party;
+use unum_chaos_tests::harness::{source_path, third_party};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn http_api_matches_its_specification() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/http_clients/clients.py");
+    let script = &source_path("chaos-tests/tests/compat/http_clients/clients.py");
     third_party::python(script, &[&format!("http://{}", cluster.member(1).http_addr)])
 }
 

@@ -10,7 +10,7 @@ use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::harness::third_party;
 use unum_chaos_tests::op_log;
 
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+const ROOT: &str = "..";
 
 pub(crate) fn pytest(cluster: &Cluster, arguments: &[&str], env: &[(&str, String)]) -> anyhow::Result<()> {
     if skip_unless(&["python3", "-m", "pip", "show", "--quiet", "pytest"]) {

@@ -5,9 +5,9 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, run};
 use unum_chaos_tests::harness::host::skip_unless;
-use unum_chaos_tests::harness::third_party;
+use unum_chaos_tests::harness::{source_path, third_party};
 
-const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/mysql_clients");
+const SCRIPTS: &str = "tests/compat/mysql_clients";
 
 /// The manual page with the gRPC example. The test takes the example from this page, so that the documented code stays
 /// correct.
@@ -112,7 +112,7 @@ async fn documented_python_grpc_example_runs() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let script = dir.path().join("clients.py");
     std::fs::write(&script, program.trim_start_matches("python"))?;
-    let protos = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/proto");
+    let protos = &source_path("proto/proto");
     let asked = run(Path::new("python3"), &[&script.to_string_lossy(), &cluster.endpoints()[0], protos], "")?;
     ensure!(asked.code == Some(0), "{}", asked.stderr);
     let is_shown = answer.context("the page lacks the program's output")?.ends_with(&asked.stdout);
@@ -123,8 +123,5 @@ async fn documented_python_grpc_example_runs() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn grpc_tools_discover_the_services() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
-    third_party::python(
-        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/grpc_clients/tools.py"),
-        &[&cluster.endpoints()[0]],
-    )
+    third_party::python(&source_path("chaos-tests/tests/compat/grpc_clients/tools.py"), &[&cluster.endpoints()[0]])
 }

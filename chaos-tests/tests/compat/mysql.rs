@@ -7,12 +7,12 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, OptsBuilder, Row, SslOpts, Value};
-use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, run, until};
 use unum_chaos_tests::harness::databases::{self, Database, Kind};
 use unum_chaos_tests::harness::host::{skip, skip_unless};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_chaos_tests::harness::third_party;
+use unum_chaos_tests::harness::{assert_fails, source_path};
 use unum_chaos_tests::sql_diff::tree::Dialect;
 use unum_chaos_tests::sql_diff::{generate, tables, unum};
 use unum_client::{NodeDescription, NodeKey};
@@ -148,7 +148,7 @@ async fn bound_double_is_converted_to_an_integer_only_where_an_integer_is_requir
 async fn cursors_field_lists_and_process_info_follow_the_protocol() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
-    third_party::python(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/mysql_clients/commands.py"), &[host, port])
+    third_party::python(&source_path("chaos-tests/tests/compat/mysql_clients/commands.py"), &[host, port])
 }
 
 #[tokio::test(flavor = "multi_thread")]

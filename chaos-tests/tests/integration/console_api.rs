@@ -11,7 +11,7 @@ use unum_chaos_tests::harness::http::{Http, Response};
 use unum_chaos_tests::harness::namespace::Namespace;
 use unum_client::Certificates;
 
-const DIST: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../server/console/dist");
+const DIST: &str = "../server/console/dist";
 const LOGIN: &str = r#"{"user": "ann", "password": "correct horse"}"#;
 const WHO: &str = "SELECT CURRENT_USER() AS who";
 const MINUTE_US: i64 = 60_000_000;

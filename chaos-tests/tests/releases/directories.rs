@@ -1,13 +1,12 @@
 //! Released data directories and backups open with the hashes and results that the release recorded.
 
-use std::path::Path;
-
 use unum_chaos_tests::harness::release::{Fixture, RELEASES};
+use unum_chaos_tests::harness::source_path;
 use unum_client::Client;
 
 /// The fixture `kind` of every release that has it.
 pub(crate) fn fixtures(kind: &str) -> anyhow::Result<Vec<Fixture>> {
-    let releases = Path::new(RELEASES).read_dir()?.map(|release| release.unwrap());
+    let releases = std::fs::read_dir(source_path(RELEASES))?.map(|release| release.unwrap());
     let releases: Vec<_> = releases.filter(|release| release.path().join(format!("{kind}.tar.gz")).exists()).collect();
     assert!(!releases.is_empty());
     releases.iter().map(|release| Fixture::open(release.file_name().to_str().unwrap(), kind)).collect()

@@ -24,6 +24,7 @@ use anyhow::ensure;
 use serde_json::Value as Json;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, run, until};
 use unum_chaos_tests::harness::http::Http;
+use unum_chaos_tests::harness::source_path;
 
 type Items = BTreeSet<String>;
 
@@ -59,7 +60,7 @@ async fn released_interfaces_still_exist() -> anyhow::Result<()> {
 
     let mut missing = Vec::new();
     let mut releases = 0;
-    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../server/tests/releases"))? {
+    for entry in std::fs::read_dir(source_path("server/tests/releases"))? {
         let entry = entry?;
         let path = entry.path().join("interface.tsv");
         if !path.exists() {

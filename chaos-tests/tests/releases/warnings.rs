@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use sqllogictest::{DefaultColumnType, Record};
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::harness::release::RELEASES;
+use unum_chaos_tests::harness::source_path;
 use unum_client::{Client, Error};
 
 const FILE: &str = "warnings.ndjson";
@@ -72,7 +73,7 @@ async fn statements_of_earlier_releases_keep_their_columns_and_get_no_new_warnin
         record(&Path::new(&dir).join(FILE)).await?;
     }
     let (mut count, mut failures) = (0, Vec::new());
-    for release in Path::new(RELEASES).read_dir()? {
+    for release in std::fs::read_dir(source_path(RELEASES))? {
         let path = release?.path().join(FILE);
         if !path.exists() {
             continue;

@@ -5,7 +5,7 @@ use std::process::Command;
 
 #[test]
 fn help_names_every_command_and_exits_0() {
-    let output = Command::new(env!("CARGO_BIN_EXE_unum")).arg("--help").output().unwrap();
+    let output = Command::new(crate::unum_path()).arg("--help").output().unwrap();
     assert_eq!(output.status.code(), Some(0));
     let help = String::from_utf8(output.stdout).unwrap();
     for command in ["sql", "agent", "push"] {
@@ -28,7 +28,7 @@ fn wrong_usage_exits_2() {
         &[&push[..], &["--schema", "a GEOMETRY"]].concat(),
         &[&push[..], &["--label", "zone"]].concat(),
     ] {
-        let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(args).output().unwrap();
+        let output = Command::new(crate::unum_path()).args(args).output().unwrap();
         assert_eq!(output.status.code(), Some(2), "{args:?}");
     }
 }
@@ -36,7 +36,7 @@ fn wrong_usage_exits_2() {
 /// Runs `unum` in `dir` with empty standard input. Checks the exit code and that standard error contains `message`.
 #[track_caller]
 fn check(dir: &Path, args: &[&str], code: i32, message: &str) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_unum"));
+    let mut command = Command::new(crate::unum_path());
     let output = command.args(args).current_dir(dir).env_clear().env("HOME", dir).output().expect("unum starts");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(code) && stderr.contains(message), "{args:?}: {output:?}");
@@ -71,7 +71,7 @@ fn usage_errors_suggest_only_a_corrected_spelling() {
         ("statsu", "'status'", "'setup'"),
         ("doktor", "'doctor'", "'report'"),
     ] {
-        let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(line.split(' ')).arg(&endpoint).output().unwrap();
+        let output = Command::new(crate::unum_path()).args(line.split(' ')).arg(&endpoint).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{line}: {stderr}");
         assert!(stderr.contains(expected) && !stderr.contains(misleading), "{line}: {stderr}");
@@ -87,7 +87,7 @@ fn usage_errors_do_not_quote_a_password() {
         "status password=hunter2",
         "sql --format mysql://u:hunter2@h",
     ] {
-        let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(line.split(' ')).output().unwrap();
+        let output = Command::new(crate::unum_path()).args(line.split(' ')).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{line}: {stderr}");
         assert!(stderr.contains("'******'") && !stderr.contains("hunter2"), "{line}: {stderr}");
@@ -131,7 +131,7 @@ fn dry_run_needs_no_cluster_and_shows_the_dialect_the_types_and_the_rows() {
     std::fs::write(dir.path().join("x.csv"), "Export\nhost;ms\na;1.200,5\nb;-999\n").unwrap();
     let args = ["push", &endpoint, "--dry-run", "--file", "x.csv", "--null", "-999"];
     check(dir.path(), &args, 0, "x.csv: line 2: using this line as the header");
-    let output = Command::new(env!("CARGO_BIN_EXE_unum")).args(args).current_dir(&dir).output().unwrap();
+    let output = Command::new(crate::unum_path()).args(args).current_dir(&dir).output().unwrap();
     let expected = "format: csv, delimiter ';', header on line 2, decimal comma\ncolumns: host TEXT, ms DOUBLE\nrows: 2\n  \
                     \"a\", 1200.5\n  \"b\", NULL\n";
     assert_eq!(String::from_utf8(output.stdout).unwrap(), expected);

@@ -6,7 +6,7 @@ use unum_client::collect::{Collected, HostTables};
 use unum_client::{NodeDescription, NodeKey, Program, SharedFile, Value};
 
 fn program() -> Program {
-    Program::at(env!("CARGO_BIN_EXE_unum"))
+    Program::at(crate::unum_path())
 }
 
 fn node() -> NodeDescription {
@@ -83,7 +83,7 @@ async fn helper_process_reads_and_replaces_a_file() {
 #[cfg(unix)]
 #[tokio::test]
 async fn helper_exits_when_its_parent_is_gone() {
-    let mut child = tokio::process::Command::new(env!("CARGO_BIN_EXE_unum"))
+    let mut child = tokio::process::Command::new(crate::unum_path())
         .args(["--unum-helper", "host"])
         .stdin(std::process::Stdio::piped())
         .stdout(std::process::Stdio::null())
@@ -92,6 +92,6 @@ async fn helper_exits_when_its_parent_is_gone() {
     drop(child.stdin.take());
     let status = tokio::time::timeout(Duration::from_secs(60), child.wait()).await.expect("the helper exits").unwrap();
     assert!(status.success());
-    let unknown = std::process::Command::new(env!("CARGO_BIN_EXE_unum")).args(["--unum-helper", "x"]).status().unwrap();
+    let unknown = std::process::Command::new(crate::unum_path()).args(["--unum-helper", "x"]).status().unwrap();
     assert_eq!(unknown.code(), Some(1));
 }

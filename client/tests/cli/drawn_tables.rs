@@ -8,7 +8,7 @@ use unum_client::Value;
 use unum_client::rows::{Options, ParseError, Reading};
 
 fn directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/outputs/drawn")
+    Path::new("tests/outputs/drawn").to_owned()
 }
 
 fn text(name: &str) -> String {

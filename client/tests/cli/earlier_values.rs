@@ -18,7 +18,7 @@ struct Case {
 fn dry_run(case: &Case, flags: &[String]) -> Vec<String> {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join(&case.file), &case.input).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_unum"));
+    let mut command = Command::new(crate::unum_path());
     command.args(["push", "--dry-run", "--file", &case.file]).args(flags);
     let output = command.current_dir(&dir).env_clear().env("HOME", dir.path()).output().unwrap();
     String::from_utf8(output.stdout).unwrap().lines().skip(1).map(str::to_owned).collect()

@@ -3,7 +3,7 @@
 use std::process::{Command, Output};
 
 fn unum(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_unum")).args(args).env("UNUM_ENDPOINTS", "private.example:1").output().unwrap()
+    Command::new(crate::unum_path()).args(args).env("UNUM_ENDPOINTS", "private.example:1").output().unwrap()
 }
 
 #[test]

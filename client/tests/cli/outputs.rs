@@ -25,7 +25,7 @@ fn case(
 }
 
 fn read(case: &Case) -> Result<Rows, String> {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/outputs").join(case.file);
+    let file = Path::new("tests/outputs").join(case.file);
     let bytes = std::fs::read(&file).expect("it is there");
     let path = case.path.map(|path| path.parse().expect("a path"));
     let reading = Reading { path, nulls: vec!["NULL".into(), "<none>".into()], ..Reading::default() };

@@ -10,7 +10,7 @@ fn fuzz_targets_pass_on_their_seeds_and_corpora() {
         for seed in (target.seeds)() {
             target.run(&seed);
         }
-        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target.name);
+        let corpus = Path::new("corpus").join(target.name);
         // Most targets have found no failure, and so have no corpus directory.
         for file in std::fs::read_dir(corpus).into_iter().flatten() {
             let file = file.expect("a readable directory").path();

@@ -15,7 +15,7 @@ use unum_chaos_tests::harness::http::Http;
 
 use super::{Monitor, mysql, node};
 
-const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/source_values/heap.go");
+const PROGRAM: &str = "tests/compat/source_values/heap.go";
 const HEAP: &str = "/debug/pprof/heap";
 const HAS_ROWS: &str = "SELECT COUNT(*) > 1 AS has_rows FROM cluster_memory_consumers";
 

@@ -8,6 +8,7 @@ use mysql_async::{Conn, OptsBuilder};
 use tempfile::TempDir;
 use unum_chaos_tests::harness::cluster::{Process, ports, run, until};
 use unum_chaos_tests::harness::host::{sh, skip};
+use unum_chaos_tests::harness::source_path;
 
 use super::storage::Storage;
 
@@ -35,7 +36,7 @@ pub(super) struct Server {
 }
 
 pub(super) fn file(name: &str) -> String {
-    format!("{}/tests/compat/tidb/{name}", env!("CARGO_MANIFEST_DIR"))
+    source_path(&format!("chaos-tests/tests/compat/tidb/{name}"))
 }
 
 impl Server {

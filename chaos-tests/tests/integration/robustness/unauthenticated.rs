@@ -10,6 +10,7 @@ use tonic::transport::Endpoint;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, Setup, binary, run, until};
 use unum_chaos_tests::harness::host::shifted_clock;
+use unum_chaos_tests::harness::source_path;
 use unum_client::{Certificates, Change, Client, EnrollmentScope, Error, NodeKey};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire;
@@ -41,7 +42,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Every gRPC method in the proto files, as `Service/Method`.
 fn methods() -> anyhow::Result<Vec<String>> {
     let mut methods = Vec::new();
-    for file in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto/proto/unum/v1"))? {
+    for file in std::fs::read_dir(source_path("proto/proto/unum/v1"))? {
         let mut service = String::new();
         for line in std::fs::read_to_string(file?.path())?.lines() {
             let words: Vec<&str> = line.split([' ', '(']).filter(|word| !word.is_empty()).collect();

@@ -13,6 +13,7 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::Context;
+use unum_chaos_tests::harness::source_path;
 
 use self::shell::Shell;
 
@@ -38,7 +39,7 @@ async fn replay(name: &str) -> anyhow::Result<()> {
         record(name, Path::new(&dir)).await?;
     }
     let (mut releases, mut failures) = (0, Vec::new());
-    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../server/tests/releases"))? {
+    for entry in std::fs::read_dir(source_path("server/tests/releases"))? {
         let entry = entry?;
         let path = entry.path().join(name);
         if !path.exists() {
@@ -67,7 +68,7 @@ async fn record(name: &str, dir: &Path) -> anyhow::Result<()> {
     }
     let shell = Shell::start().await?;
     let mut text = String::from("Recorded from this release's binaries. Never edit or regenerate this file.\n");
-    let steps = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases/scripts")).join(name);
+    let steps = Path::new(&source_path("chaos-tests/tests/releases/scripts")).join(name);
     for mut step in transcript::parse(&std::fs::read_to_string(steps)?)? {
         let result = shell.run(&step).await.with_context(|| step.name.clone())?;
         // A broken step would otherwise be frozen as the expected behavior.

@@ -20,13 +20,14 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 use unum_chaos_tests::harness::cluster::{Cluster, binary, until};
+use unum_chaos_tests::harness::source_path;
 
 use super::transcript::{Step, escaped};
 use super::{fields, http};
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 
-const PYTHON_PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/python/src");
+const PYTHON_PACKAGE: &str = "client/python/src";
 
 pub(super) struct Shell {
     cluster: Cluster,
@@ -85,7 +86,7 @@ impl Shell {
             .env_clear()
             .envs([("PATH", path.as_str()), ("TZ", "UTC"), ("UNUM_ENDPOINTS", &replica.addr)])
             .envs([("HOME", &self.dir), ("UNUM_STATE_DIR", &self.dir.join("state")), ("DATA_DIR", &replica.data_dir)])
-            .envs([("PYTHONPATH", PYTHON_PACKAGE), ("HTTP_ADDRESS", &replica.http_addr)])
+            .envs([("PYTHONPATH", &source_path(PYTHON_PACKAGE)), ("HTTP_ADDRESS", &replica.http_addr)])
             .env("CLOSED_ADDRESS", self.closed.local_addr()?.to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())

@@ -101,7 +101,7 @@ fn every_protobuf_command_changes_the_state_in_a_workload() {
     let (oneof, field) = (Regex::new(r"oneof kind \{[^}]*").unwrap(), Regex::new(r"(\w+) = \d+;").unwrap());
     let effective = effective.to_lowercase();
     let mut kinds = 0;
-    for file in Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/proto/unum/storage")).read_dir().unwrap() {
+    for file in Path::new("../../proto/proto/unum/storage").read_dir().unwrap() {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
         for kind in oneof.find_iter(&text).flat_map(|oneof| field.captures_iter(oneof.as_str())) {
             let variant = format!("kind: some({}(", kind[1].replace('_', ""));

@@ -179,7 +179,7 @@ mod tests {
     /// Reads the `.proto` files, so that a new method fails the test until it has a rule.
     #[test]
     fn every_grpc_method_has_an_authorization_rule() {
-        let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/proto/unum/v1");
+        let dir = "../proto/proto/unum/v1";
         let mut methods = Vec::new();
         for file in std::fs::read_dir(dir).unwrap() {
             let text = std::fs::read_to_string(file.unwrap().path()).unwrap();

@@ -217,7 +217,7 @@ the evidence supports. The order of this list breaks ties. MySQL includes MariaD
 | `cause.id` | Evidence | Explains | Engines |
 |---|---|---|---|
 ";
-    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = std::path::Path::new(".");
     let files = std::fs::read_dir(root.join("src/diagnosis/causes")).unwrap();
     let code: String = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     let mut page = INTRODUCTION.to_owned();
