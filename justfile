@@ -1,13 +1,12 @@
-# Run the CI checks without modifying any source file. Needs root on Debian.
-verify:
-    bash .ci/run
+# Run the gate, or all tests of some areas, without modifying any source file. Needs root on Debian.
+verify *areas:
+    bash .ci/run {{areas}}
 
-# Run the tests that take too long for CI. CONTRIBUTING.md lists what they need.
-long:
-    cargo nextest run --workspace --lib --test '*' --run-ignored all --ignore-default-filter -E 'not default()'
+# Run the gate's checks and the tests of all areas.
+long: (verify "all")
 
-# Run the CI checks, the long tests and every trial case, including planted bugs.
-verify-all: verify long
+# Also run every trial case, including planted bugs.
+verify-all: long
     cargo build --workspace --exclude unum-fuzz --bins
     trial="${CARGO_TARGET_DIR:-target}/debug/unum-trial"; \
         for name in $($trial list | grep -oE '^\S+'); do $trial run "$name" || exit 1; done

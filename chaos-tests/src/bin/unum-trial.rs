@@ -38,7 +38,7 @@ enum Command {
         /// Run only this case.
         #[arg(long)]
         case: Option<String>,
-        /// Run only the cases that CI runs.
+        /// Run only the cases of the gate and area tiers.
         #[arg(long)]
         slice: bool,
         /// Random seed for faults and workload.
@@ -160,8 +160,8 @@ fn main() -> anyhow::Result<ExitCode> {
             for trial in ALL {
                 print_stdout(&format!("{:10} {}", trial.name, trial.about))?;
                 for case in trial.cases {
-                    let slice = if case.in_slice { "slice" } else { "" };
-                    print_stdout(&format!("  {:5} {:>5} s  {}", slice, case.limit.as_secs(), case.name))?;
+                    let tier = format!("{:?}", case.tier).to_lowercase();
+                    print_stdout(&format!("  {tier:6} {:>5} s  {}", case.limit.as_secs(), case.name))?;
                 }
             }
             Ok(ExitCode::SUCCESS)
@@ -175,13 +175,13 @@ fn main() -> anyhow::Result<ExitCode> {
             if let Some(unknown) = case.as_ref().filter(|wanted| !is_known(wanted)) {
                 anyhow::bail!("{name} has no case {unknown:?}; see `unum-trial list`");
             }
-            if slice && case.is_none() && !trial.cases.iter().any(|case| case.in_slice) {
+            if slice && case.is_none() && !trial.cases.iter().any(|case| case.in_slice()) {
                 print_line(&format!("{name} has no slice, so nothing ran; omit --slice to run its cases"));
                 return Ok(ExitCode::from(USAGE));
             }
             let wanted = |of: &Case| match &case {
                 Some(wanted) => of.name == wanted,
-                None => of.in_slice || !slice,
+                None => of.in_slice() || !slice,
             };
             let tally = trial.run(wanted, seed, print_line);
             print_stdout(&format!(

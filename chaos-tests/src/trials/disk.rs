@@ -17,11 +17,11 @@ pub(super) const TRIAL: Trial = Trial {
     name: "disk",
     about: "failing, slow and full disks (strace, root)",
     cases: &[
-        case!(slice 120 replica_exits_on_sync_failure_without_data_loss),
-        case!(slice 120 leader_with_a_slow_disk_is_replaced),
-        case!(slice 120 an_overloaded_replica_raises_an_alarm_and_serves_reads),
-        case!(slice 120 full_disk_rejects_pushes_but_serves_reads),
-        case!(slice 120 replica_recovers_from_a_full_disk_without_a_reserve),
+        case!(Area 120 replica_exits_on_sync_failure_without_data_loss),
+        case!(Area 120 leader_with_a_slow_disk_is_replaced),
+        case!(Area 120 an_overloaded_replica_raises_an_alarm_and_serves_reads),
+        case!(Area 120 full_disk_rejects_pushes_but_serves_reads),
+        case!(Area 120 replica_recovers_from_a_full_disk_without_a_reserve),
     ],
 };
 

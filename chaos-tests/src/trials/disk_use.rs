@@ -18,8 +18,8 @@ pub(super) const TRIAL: Trial = Trial {
     name: "disk-use",
     about: "a replica's disk usage stays bounded",
     cases: &[
-        case!(long 1800 the_directory_does_not_grow_with_the_number_of_pushes),
-        case!(long 1800 removing_data_reclaims_disk_and_memory),
+        case!(Manual 1800 the_directory_does_not_grow_with_the_number_of_pushes),
+        case!(Manual 1800 removing_data_reclaims_disk_and_memory),
     ],
 };
 

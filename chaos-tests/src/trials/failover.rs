@@ -1,7 +1,7 @@
 //! Failover trial: measures downtime after a planned or unplanned loss of the leader, and checks for lost writes and
 //! stale reads.
 //!
-//! CI runs a few failovers. The figures in `docs/RELIABILITY.md` come from the long cases on a release build.
+//! CI runs a few failovers. The figures in `docs/RELIABILITY.md` come from the manual cases on a release build.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,13 +20,13 @@ pub(super) const TRIAL: Trial = Trial {
     name: "failover",
     about: "leader crashes and graceful stops under load",
     cases: &[
-        case!(slice 120 killed_leaders_are_replaced_and_nothing_fails_or_is_lost),
-        case!(slice 120 graceful_stop_transfers_leadership_without_errors),
-        case!(slice 120 a_rolling_restart_under_load_fails_no_read_and_loses_no_push),
-        case!(long 180 leadership_transfers_do_not_stall_pushes),
-        case!(long 900 failover_measured),
-        case!(long 600 planned_stops_measured),
-        case!(long 900 no_false_election_in_ten_minutes_of_full_load),
+        case!(Area 120 killed_leaders_are_replaced_and_nothing_fails_or_is_lost),
+        case!(Area 120 graceful_stop_transfers_leadership_without_errors),
+        case!(Area 120 a_rolling_restart_under_load_fails_no_read_and_loses_no_push),
+        case!(Manual 180 leadership_transfers_do_not_stall_pushes),
+        case!(Manual 900 failover_measured),
+        case!(Manual 600 planned_stops_measured),
+        case!(Manual 900 no_false_election_in_ten_minutes_of_full_load),
     ],
 };
 

@@ -19,11 +19,11 @@ pub(super) const TRIAL: Trial = Trial {
     name: "fleet",
     about: "the cost of real database nodes",
     cases: &[
-        case!(long 400 record),
-        case!(long 1800 cost_per_reading),
-        case!(long 1800 throughput),
-        case!(long 1800 queries),
-        case!(long 1800 sustained),
+        case!(Manual 400 record),
+        case!(Manual 1800 cost_per_reading),
+        case!(Manual 1800 throughput),
+        case!(Manual 1800 queries),
+        case!(Manual 1800 sustained),
     ],
 };
 

@@ -16,7 +16,7 @@ use crate::violation::Violation;
 pub(super) const TRIAL: Trial = Trial {
     name: "history",
     about: "samples survive power loss (root); Spark reads exports from S3 (spark-submit, rclone)",
-    cases: &[case!(slice 240 power_loss), case!(long 1800 spark_reads_two_clusters_from_s3)],
+    cases: &[case!(Area 240 power_loss), case!(Manual 1800 spark_reads_two_clusters_from_s3)],
 };
 
 /// A configuration with frequent Raft snapshots, so that a restarted replica cannot rebuild earlier samples by

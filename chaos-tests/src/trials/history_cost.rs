@@ -20,7 +20,7 @@ use crate::harness::third_party::export_history;
 pub(super) const TRIAL: Trial = Trial {
     name: "history-cost",
     about: "disk space and query times of the history (DuckDB)",
-    cases: &[case!(long 4200 disk_per_day), case!(long 1800 one_node_for_a_day), case!(long 1800 report_by_size)],
+    cases: &[case!(Manual 4200 disk_per_day), case!(Manual 1800 one_node_for_a_day), case!(Manual 1800 report_by_size)],
 };
 
 const SAMPLES_PER_DAY: u64 = 1440;

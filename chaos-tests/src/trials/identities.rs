@@ -15,8 +15,8 @@ pub(super) const TRIAL: Trial = Trial {
     name: "identities",
     about: "certificate enrollment, renewal and revocation during failovers under load",
     cases: &[
-        case!(slice 180 certificate_rotation_during_failover_fails_no_push),
-        case!(long 1200 certificate_rotation_survives_40_failovers),
+        case!(Area 180 certificate_rotation_during_failover_fails_no_push),
+        case!(Manual 1200 certificate_rotation_survives_40_failovers),
     ],
 };
 

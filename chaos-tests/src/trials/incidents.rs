@@ -13,7 +13,7 @@ use crate::harness::source_path;
 pub(super) const TRIAL: Trial = Trial {
     name: "incidents",
     about: "the report names the cause of staged incidents, and finds nothing on healthy databases",
-    cases: &[case!(slice 480 short_incidents), case!(long 2700 development_and_controls), case!(long 2700 holdout)],
+    cases: &[case!(Area 480 short_incidents), case!(Manual 2700 development_and_controls), case!(Manual 2700 holdout)],
 };
 
 const PORTS: u16 = 40;

@@ -13,7 +13,7 @@ use crate::harness::source_path;
 pub(super) const TRIAL: Trial = Trial {
     name: "kubernetes",
     about: "the image and the manifests on a real kubelet, through restarts, replaced pods and a lost quorum",
-    cases: &[case!(long 3600 manual_works_on_a_real_kubelet)],
+    cases: &[case!(Manual 3600 manual_works_on_a_real_kubelet)],
 };
 
 /// `timeout` must expire before the case's limit, so that the driver can stop its node.

@@ -15,8 +15,8 @@ pub(super) const TRIAL: Trial = Trial {
     name: "load",
     about: "expensive queries cause no election; a fan-out waits for a hung endpoint",
     cases: &[
-        case!(slice 60 expensive_queries_cause_no_election),
-        case!(slice 60 a_fan_out_waits_for_the_endpoint_that_hangs),
+        case!(Area 60 expensive_queries_cause_no_election),
+        case!(Area 60 a_fan_out_waits_for_the_endpoint_that_hangs),
     ],
 };
 

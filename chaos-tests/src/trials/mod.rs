@@ -2,7 +2,7 @@
 //!
 //! Tests that are deterministic or wait for a condition belong in `cargo test`. Trials depend on the machine and on
 //! timing, so they run by name (`unum-trial run failover`) with a seed and a timeout, and end with a summary line. Each
-//! trial is a list of cases in its own submodule. The subset that CI runs is called the slice.
+//! trial is a list of cases in its own submodule. The subset that `.ci/run all` runs is called the slice.
 //!
 //! A case that cannot run on this host calls `cannot_run` and counts as skipped, never as passed.
 
@@ -38,7 +38,7 @@ mod upgrade;
 mod wan;
 
 pub use aliases::current_case_name;
-pub use trial::{Case, Tally, Trial};
+pub use trial::{Case, Tally, Tier, Trial};
 
 pub const ALL: &[Trial] = &[
     chaos::TRIAL,

@@ -15,12 +15,12 @@ pub(super) const TRIAL: Trial = Trial {
     name: "mysql",
     about: "SQL results match MariaDB's (mariadbd)",
     cases: &[
-        case!(slice 280 expressions_on_one_node),
-        case!(slice 280 selects_on_three_nodes),
-        case!(long 1200 expressions_on_three_nodes),
-        case!(long 1200 selects_on_one_node),
-        case!(long 36000 many_expressions),
-        case!(long 36000 many_selects),
+        case!(Area 280 expressions_on_one_node),
+        case!(Area 280 selects_on_three_nodes),
+        case!(Manual 1200 expressions_on_three_nodes),
+        case!(Manual 1200 selects_on_one_node),
+        case!(Manual 36000 many_expressions),
+        case!(Manual 36000 many_selects),
     ],
 };
 

@@ -18,9 +18,9 @@ pub(super) const TRIAL: Trial = Trial {
     name: "power-cut",
     about: "acknowledged writes survive power loss (root)",
     cases: &[
-        case!(slice 120 three_cuts_of_one_voter),
-        case!(long 900 one_voter_loses_power),
-        case!(long 900 all_voters_lose_power),
+        case!(Gate 120 three_cuts_of_one_voter),
+        case!(Manual 900 one_voter_loses_power),
+        case!(Manual 900 all_voters_lose_power),
     ],
 };
 

@@ -18,9 +18,9 @@ pub(super) const TRIAL: Trial = Trial {
     name: "rollout-chaos",
     about: "rollouts while leaders and agents are killed",
     cases: &[
-        case!(slice 300 one_rollback_survives_kills),
-        case!(slice 200 a_planted_skipped_stage_is_caught),
-        case!(long 1800 twelve_rollouts_survive_kills),
+        case!(Area 300 one_rollback_survives_kills),
+        case!(Area 200 a_planted_skipped_stage_is_caught),
+        case!(Manual 1800 twelve_rollouts_survive_kills),
     ],
 };
 

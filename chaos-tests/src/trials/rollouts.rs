@@ -20,7 +20,7 @@ use crate::harness::rollouts::{sample_quickly, until_rows, until_sampled, until_
 pub(super) const TRIAL: Trial = Trial {
     name: "rollouts",
     about: "harmful and harmless rollouts on real servers",
-    cases: &[case!(slice 400 three_postgres_nodes), case!(long 3600 postgres), case!(long 3600 mariadb)],
+    cases: &[case!(Area 400 three_postgres_nodes), case!(Manual 3600 postgres), case!(Manual 3600 mariadb)],
 };
 
 const BAKE_S: u64 = 4;

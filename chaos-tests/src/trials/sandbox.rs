@@ -9,7 +9,7 @@ use crate::harness::sandbox;
 pub(super) const TRIAL: Trial = Trial {
     name: "sandbox",
     about: "an interrupted chaos run leaves no processes (root)",
-    cases: &[case!(slice 120 sigkill_leaves_no_processes), case!(slice 120 sigterm_leaves_no_processes)],
+    cases: &[case!(Area 120 sigkill_leaves_no_processes), case!(Area 120 sigterm_leaves_no_processes)],
 };
 
 /// Counts the processes of `program` that have `dir` in their arguments.

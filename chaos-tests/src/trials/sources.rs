@@ -17,7 +17,7 @@ use crate::harness::databases::{Database, Kind};
 use crate::harness::host::print_line;
 
 pub(super) const TRIAL: Trial =
-    Trial { name: "sources", about: "the CPU cost of database sources", cases: &[case!(long 900 overhead_measured)] };
+    Trial { name: "sources", about: "the CPU cost of database sources", cases: &[case!(Manual 900 overhead_measured)] };
 
 const TABLES: usize = 300;
 const PAUSE: Duration = Duration::from_millis(50);

@@ -18,10 +18,10 @@ pub(super) const TRIAL: Trial = Trial {
     name: "split_brain",
     about: "operations that could split a cluster's history",
     cases: &[
-        case!(slice 150 rollback),
-        case!(slice 120 clones),
-        case!(slice 120 recovery),
-        case!(long 1800 rollback_30_times),
+        case!(Area 150 rollback),
+        case!(Area 120 clones),
+        case!(Area 120 recovery),
+        case!(Manual 1800 rollback_30_times),
     ],
 };
 

@@ -20,8 +20,8 @@ pub(super) const TRIAL: Trial = Trial {
     name: "starvation",
     about: "a CPU-starved follower installs snapshots under load, and a replica recovers from a panic in Raft",
     cases: &[
-        case!(long 120 replica_exits_and_recovers_after_a_raft_panic),
-        case!(long 300 starved_follower_catches_up),
+        case!(Manual 120 replica_exits_and_recovers_after_a_raft_panic),
+        case!(Manual 300 starved_follower_catches_up),
     ],
 };
 

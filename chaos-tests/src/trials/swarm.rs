@@ -8,7 +8,7 @@ use crate::harness::host::missing;
 pub(super) const TRIAL: Trial = Trial {
     name: "swarm",
     about: "hundreds of nodes with their own connections, through SET CONFIG, overload and an outage",
-    cases: &[case!(slice 300 cluster_recovers_under_hundreds_of_connections)],
+    cases: &[case!(Area 300 cluster_recovers_under_hundreds_of_connections)],
 };
 
 /// The script gives each of three replicas ten ports.

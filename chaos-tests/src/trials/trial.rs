@@ -22,12 +22,22 @@ pub struct Trial {
 /// The future of a running case.
 pub(super) type CaseFuture = Pin<Box<dyn Future<Output = anyhow::Result<()>>>>;
 
+/// What runs a case. CONTRIBUTING.md describes the tiers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tier {
+    /// `.ci/run`, and `.ci/run AREA`.
+    Gate,
+    /// `.ci/run AREA`.
+    Area,
+    /// Only `unum-trial run`.
+    Manual,
+}
+
 /// One test case of a trial.
 pub struct Case {
     /// The name used on the command line and in reports.
     pub name: &'static str,
-    /// Whether CI runs it.
-    pub in_slice: bool,
+    pub tier: Tier,
     /// The case fails if it runs longer than this.
     pub limit: Duration,
     /// Runs the case with a seed.
@@ -40,18 +50,12 @@ impl fmt::Debug for Case {
     }
 }
 
-/// Defines a case from its tier (`slice` or `long`), its time limit in seconds and its function.
+/// Defines a case from its [`Tier`], its time limit in seconds and its function.
 macro_rules! case {
-    (slice $seconds:literal $name:ident) => {
-        $crate::trials::trial::case!(true, $seconds, $name)
-    };
-    (long $seconds:literal $name:ident) => {
-        $crate::trials::trial::case!(false, $seconds, $name)
-    };
-    ($in_slice:literal, $seconds:literal, $name:ident) => {
+    ($tier:ident $seconds:literal $name:ident) => {
         $crate::trials::trial::Case {
             name: stringify!($name),
-            in_slice: $in_slice,
+            tier: $crate::trials::trial::Tier::$tier,
             limit: std::time::Duration::from_secs($seconds),
             run: |seed| Box::pin($name(seed)),
         }
@@ -119,6 +123,11 @@ impl Trial {
 }
 
 impl Case {
+    /// Whether the case is one of its area's tests.
+    pub fn in_slice(&self) -> bool {
+        self.tier != Tier::Manual
+    }
+
     /// Runs the case in its own runtime, so that a panic fails only this case.
     fn run_alone(&self, seed: u64) -> anyhow::Result<()> {
         let (run, limit) = (self.run, self.limit);
@@ -166,15 +175,15 @@ mod tests {
             name: "planted",
             about: "",
             cases: &[
-                case!(slice 60 holds),
-                case!(slice 60 fails),
-                case!(slice 1 hangs),
-                case!(slice 60 lacks),
-                case!(slice 60 panics),
-                case!(long 60 breaks),
+                case!(Area 60 holds),
+                case!(Area 60 fails),
+                case!(Area 1 hangs),
+                case!(Area 60 lacks),
+                case!(Area 60 panics),
+                case!(Manual 60 breaks),
             ],
         };
-        let slice = TRIAL.run(|case| case.in_slice, 1, |_| ());
+        let slice = TRIAL.run(|case| case.in_slice(), 1, |_| ());
         assert_eq!(slice, Tally { passed: 1, failed: 3, skipped: 1, broken: false });
         let broken = TRIAL.run(|case| case.name == "breaks", 1, |_| ());
         assert_eq!(broken, Tally { failed: 1, broken: true, ..Tally::default() });

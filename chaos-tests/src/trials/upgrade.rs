@@ -24,10 +24,10 @@ pub(super) const TRIAL: Trial = Trial {
     name: "upgrade",
     about: "a rolling upgrade, rollback and finalization under load",
     cases: &[
-        case!(slice 60 reworded_refusal_is_found),
-        case!(slice 60 ungated_command_is_found),
-        case!(long 600 rolling),
-        case!(long 600 rolling_with_tls),
+        case!(Area 60 reworded_refusal_is_found),
+        case!(Area 60 ungated_command_is_found),
+        case!(Manual 600 rolling),
+        case!(Manual 600 rolling_with_tls),
     ],
 };
 

@@ -16,7 +16,7 @@ use crate::harness::proxy::{self, Pipe};
 pub(super) const TRIAL: Trial = Trial {
     name: "wan",
     about: "a round trip of 200 ms between replicas",
-    cases: &[case!(slice 120 defaults_raise_an_alarm), case!(slice 180 preset_is_stable_and_fails_over)],
+    cases: &[case!(Area 120 defaults_raise_an_alarm), case!(Area 180 preset_is_stable_and_fails_over)],
 };
 
 /// The WAN preset of Raft timeouts from docs/CLUSTERING.md.

@@ -171,6 +171,7 @@ impl Host {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn adding_postgres_requires_only_one_setup_script() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
     database.query(&format!("CREATE ROLE bare LOGIN PASSWORD '{PASSWORD}'"))?;
@@ -198,6 +199,7 @@ async fn adding_postgres_requires_only_one_setup_script() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn admin_leaves_closed_databases_and_schemas_to_the_user() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
     database.query("CREATE DATABASE closed")?;
@@ -227,6 +229,7 @@ async fn admin_leaves_closed_databases_and_schemas_to_the_user() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn disabled_statement_tracking_gets_a_warning() -> Result<()> {
     let options = ["-c", "pg_stat_statements.track=none"];
     let Some(database) = Database::start_current(Kind::Postgres, &options).await? else { return Ok(()) };
@@ -262,17 +265,19 @@ async fn mysql_family(kind: Kind, node_type: &str, more: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn adding_mysql_requires_only_one_setup_script() -> Result<()> {
     mysql_family(Kind::Mysql, "mysql", "").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn adding_mariadb_requires_only_one_setup_script() -> Result<()> {
     mysql_family(Kind::Mariadb, "mariadb", "CREATE SEQUENCE app.s;").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mariadb_account_may_authenticate_with_ed25519() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Mariadb, &[]).await? else { return Ok(()) };
     database.query(&format!(
@@ -290,6 +295,7 @@ async fn mariadb_account_may_authenticate_with_ed25519() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn adding_valkey_requires_only_one_setup_script() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Redis, &["--latency-monitor-threshold", "100"]).await? else {
         return Ok(());
@@ -304,6 +310,7 @@ async fn adding_valkey_requires_only_one_setup_script() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_account() -> Result<()> {
     for name in ["redis.conf", "users.acl"] {
         let Some(mut database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
@@ -331,6 +338,7 @@ async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_accou
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn configure_saves_only_the_redis_account() -> Result<()> {
     for name in ["redis.conf", "users.acl"] {
         let Some(mut database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
@@ -362,6 +370,7 @@ async fn configure_saves_only_the_redis_account() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn configure_fails_if_the_command_line_overrides_the_libraries() -> Result<()> {
     let options = ["-c", "shared_preload_libraries="];
     let Some(database) = Database::start_current(Kind::Postgres, &options).await? else { return Ok(()) };
@@ -387,6 +396,7 @@ fn visible_to_agent_user() -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn agent_user_never_gets_the_credentials_of_root() -> Result<()> {
     if let Some(why) = missing(true, &[]) {
         skip(&why);

@@ -39,6 +39,7 @@ async fn has_alerts_for(alertmanager: &Alertmanager, nodes: &[&str]) -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn alertmanager_receives_every_finding_and_resolution_across_failover() -> anyhow::Result<()> {
     if skip_unless(&[PROGRAM, "--version"])
         || skip_unless(&["openssl", "version"])

@@ -346,6 +346,7 @@ struct Count {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn random_edits_apply_exactly_or_leave_the_file_unchanged() -> anyhow::Result<()> {
     if !is_installed("python3") || !Command::new("python3").args(["-c", "import yaml, tomllib"]).status()?.success() {
         skip("there is no Python with tomllib and PyYAML");

@@ -20,6 +20,7 @@ const PASSWORD: &str = "correct horse";
 const TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn every_page_works_in_chromium_on_three_replicas() -> Result<()> {
     if skips() {
         return Ok(());
@@ -41,7 +42,7 @@ async fn every_page_works_in_chromium_on_three_replicas() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn a_new_replica_shows_empty_states() -> Result<()> {
     if skips() {
         return Ok(());
@@ -51,6 +52,7 @@ async fn a_new_replica_shows_empty_states() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn programs_show_their_own_tables_and_no_database_panels() -> Result<()> {
     if skips() {
         return Ok(());
@@ -67,7 +69,7 @@ async fn programs_show_their_own_tables_and_no_database_panels() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn incidents_on_real_databases_are_charted_and_explained() -> Result<()> {
     if skips() || unavailable().inspect(|why| skip(why)).is_some() {
         return Ok(());

@@ -26,6 +26,7 @@ fn check(directory: &Path, model: &Model) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn repeated_exports_have_every_sample_once() -> Result<()> {
     if skip_unless(&DUCKDB_PROBE) {
         return Ok(());
@@ -45,6 +46,7 @@ async fn repeated_exports_have_every_sample_once() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn values_keep_their_types_across_schema_changes() -> Result<()> {
     if skip_unless(&DUCKDB_PROBE) {
         return Ok(());
@@ -78,6 +80,7 @@ async fn values_keep_their_types_across_schema_changes() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn exported_all_null_column_is_readable_together_with_later_integer_values() -> Result<()> {
     if skip_unless(&DUCKDB_PROBE) {
         return Ok(());
@@ -97,6 +100,7 @@ async fn exported_all_null_column_is_readable_together_with_later_integer_values
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn all_null_column_is_exported_once_its_type_is_declared() -> Result<()> {
     if skip_unless(&DUCKDB_PROBE) {
         return Ok(());
@@ -115,6 +119,7 @@ async fn all_null_column_is_exported_once_its_type_is_declared() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn export_requires_the_backup_privilege_and_is_audited() -> Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let mut model = Model::new(&cluster).await?;
@@ -135,6 +140,7 @@ async fn export_requires_the_backup_privilege_and_is_audited() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn invalid_destinations_are_refused() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     Model::new(&cluster).await?.sample(1).await?;

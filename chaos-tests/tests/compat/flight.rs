@@ -36,6 +36,7 @@ fn java(cluster: &Cluster, more: &[&str]) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn flight_clients_fetch_data_frames() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     third_party::python(SCRIPT, &["open", &format!("grpc://{}", cluster.endpoints()[0])])?;
@@ -43,6 +44,7 @@ async fn flight_clients_fetch_data_frames() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn flight_clients_authenticate_with_a_password() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
@@ -58,6 +60,7 @@ async fn flight_clients_authenticate_with_a_password() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn flight_client_survives_leader_failure() -> anyhow::Result<()> {
     if skip_unless(&["python3", "-c", "import adbc_driver_flightsql, pyarrow"]) {
         return Ok(());

@@ -52,6 +52,7 @@ fn check_console(shell: &mut Shell, name: &str, arguments: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn three_commands_show_postgres_in_the_console() -> Result<()> {
     let Some(database) = postgres().await? else { return Ok(()) };
     let commands = commands("docs/INSTALL.md", "Run without systemd")?;
@@ -70,6 +71,7 @@ async fn three_commands_show_postgres_in_the_console() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn a_secure_cluster_with_a_database_and_a_login_takes_eight_commands() -> Result<()> {
     let Some(database) = postgres().await? else { return Ok(()) };
     let commands = commands("docs/INSTALL.md", "Set up a secure cluster")?;
@@ -99,6 +101,7 @@ async fn a_secure_cluster_with_a_database_and_a_login_takes_eight_commands() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn tutorial_runs_in_order() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
     let page = Page::parse(&read(&root()?.join("docs/TUTORIAL.md"))?);

@@ -53,6 +53,7 @@ async fn forward_unless_muted(mut replies: Pipe, is_muted: Arc<AtomicBool>) -> s
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn pushes_apply_once_through_a_lost_reply_and_a_leader_kill() -> Result<()> {
     if skip_unless(&PROBE) {
         return Ok(());
@@ -94,6 +95,7 @@ async fn pushes_apply_once_through_a_lost_reply_and_a_leader_kill() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn publishes_over_mtls_and_registers_again_after_drop_node() -> Result<()> {
     if skip_unless(&PROBE) {
         return Ok(());

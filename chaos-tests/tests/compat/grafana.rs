@@ -49,6 +49,7 @@ fn assert_time_series(title: &str, result: &[Vec<String>]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn fleet_dashboard_shows_a_lock_queue_in_postgres() -> Result<()> {
     let Some(primary) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
     primary.query("CREATE EXTENSION IF NOT EXISTS pg_stat_statements; CREATE TABLE orders AS SELECT 1 AS id")?;

@@ -8,6 +8,7 @@ use unum_chaos_tests::harness::namespace::Namespace;
 use unum_chaos_tests::harness::{source_path, third_party};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn http_api_matches_its_specification() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let script = &source_path("chaos-tests/tests/compat/http_clients/clients.py");
@@ -15,6 +16,7 @@ async fn http_api_matches_its_specification() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn curl_authenticates_over_tls_by_password_and_certificate() -> anyhow::Result<()> {
     if run(Path::new("curl"), &["--version"], "").is_err() {
         skip("curl is not installed");
@@ -58,6 +60,7 @@ async fn curl_authenticates_over_tls_by_password_and_certificate() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn without_authentication_remote_hosts_can_use_health_probes_but_not_sql() -> anyhow::Result<()> {
     // Both addresses exist only in the test's network namespace.
     const SERVER: &str = "192.0.2.1";

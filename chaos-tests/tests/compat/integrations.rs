@@ -31,23 +31,27 @@ pub(crate) fn pytest(cluster: &Cluster, arguments: &[&str], env: &[(&str, String
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn http_push_behaves_like_unum_push() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[limits]\ntable_rows_max = 30000\n").await?;
     pytest(&cluster, &["chaos-tests/tests/compat/integrations/test_http_push.py"], &[])
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mcp_server_works_with_the_official_client() -> anyhow::Result<()> {
     pytest(&third_party::cluster_with_a_node().await?, &["chaos-tests/tests/compat/integrations/test_mcp.py"], &[])
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn python_package_passes_its_tests_over_tls() -> anyhow::Result<()> {
     let (cluster, _authority) = Cluster::start_secured(1).await?;
     pytest(&cluster, &["client/python/tests", "--ignore=client/python/tests/node"], &[])
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn python_package_is_linearizable_when_the_leader_is_killed() -> anyhow::Result<()> {
     if skip_unless(&["python3", "--version"]) {
         return Ok(());
@@ -65,6 +69,7 @@ async fn python_package_is_linearizable_when_the_leader_is_killed() -> anyhow::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn python_package_rejects_a_different_cluster_at_the_same_address() -> anyhow::Result<()> {
     if skip_unless(&["python3", "--version"]) {
         return Ok(());

@@ -112,6 +112,7 @@ impl Deployment {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn the_templates_cover_bootstrap_restart_scaling_and_agents() -> anyhow::Result<()> {
     let Some(mut set) = Deployment::bootstrap().await? else { return Ok(()) };
 
@@ -153,6 +154,7 @@ async fn the_templates_cover_bootstrap_restart_scaling_and_agents() -> anyhow::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn lost_volumes_are_replaced_only_with_a_quorum() -> anyhow::Result<()> {
     let Some(mut set) = Deployment::bootstrap().await? else { return Ok(()) };
 

@@ -69,6 +69,7 @@ fn run_all(args: &[&str]) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mysql_drivers_run_queries() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').context("a port")?;
@@ -76,6 +77,7 @@ async fn mysql_drivers_run_queries() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mysql_drivers_authenticate_over_tls() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
@@ -90,6 +92,7 @@ async fn mysql_drivers_authenticate_over_tls() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mysql_drivers_survive_leader_failure() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     third_party::wait_for_node(&cluster).await?;
@@ -101,6 +104,7 @@ async fn mysql_drivers_survive_leader_failure() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn documented_python_grpc_example_runs() -> anyhow::Result<()> {
     if skip_unless(&["python3", "-c", "import grpc, grpc_tools, pyarrow"]) {
         return Ok(());
@@ -121,6 +125,7 @@ async fn documented_python_grpc_example_runs() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn grpc_tools_discover_the_services() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     third_party::python(&source_path("chaos-tests/tests/compat/grpc_clients/tools.py"), &[&cluster.endpoints()[0]])

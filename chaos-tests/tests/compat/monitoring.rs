@@ -16,6 +16,7 @@ fn deploy(file: &str) -> PathBuf {
 }
 
 #[test]
+#[ignore = "area tier"]
 fn every_alert_has_a_passing_unit_test() -> anyhow::Result<()> {
     if skip_unless(&["promtool", "--version"]) {
         return Ok(());
@@ -35,6 +36,7 @@ fn every_alert_has_a_passing_unit_test() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn metrics_pass_the_promtool_linter() -> anyhow::Result<()> {
     if skip_unless(&["promtool", "--version"]) {
         return Ok(());
@@ -128,6 +130,7 @@ fn selectors(expression: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn dashboard_and_alerts_match_the_metrics_of_a_real_cluster() -> anyhow::Result<()> {
     if skip_unless(&["prometheus", "--version"]) || skip_unless(&["curl", "--version"]) {
         return Ok(());

@@ -80,6 +80,7 @@ fn code(error: &Error) -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn bound_parameters_round_trip() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?).await?;
@@ -118,6 +119,7 @@ async fn bound_parameters_round_trip() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn bound_double_is_converted_to_an_integer_only_where_an_integer_is_required() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?).await?;
@@ -145,6 +147,7 @@ async fn bound_double_is_converted_to_an_integer_only_where_an_integer_is_requir
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn cursors_field_lists_and_process_info_follow_the_protocol() -> anyhow::Result<()> {
     let cluster = third_party::cluster_with_a_node().await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
@@ -152,6 +155,7 @@ async fn cursors_field_lists_and_process_info_follow_the_protocol() -> anyhow::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn postgresql_reads_rows_through_mysql_fdw() -> anyhow::Result<()> {
     if databases::unavailable().inspect(|why| skip(why)).is_some()
         || skip_unless(&["test", "-f", "/usr/lib/postgresql/15/lib/mysql_fdw.so"])
@@ -175,6 +179,7 @@ async fn postgresql_reads_rows_through_mysql_fdw() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn sessions_follow_mysql_semantics() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?.db_name(Some("information_schema"))).await?;
@@ -249,6 +254,7 @@ async fn sessions_follow_mysql_semantics() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn password_login_uses_tls() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
@@ -285,6 +291,7 @@ async fn password_login_uses_tls() -> anyhow::Result<()> {
 const MANY: usize = 500;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn hundreds_of_connections_are_served_and_fail_over() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -312,6 +319,7 @@ async fn hundreds_of_connections_are_served_and_fail_over() -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn mysql_and_mariadb_command_line_clients_work() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').expect("a port");
@@ -322,7 +330,7 @@ async fn mysql_and_mariadb_command_line_clients_work() -> anyhow::Result<()> {
     ];
     for (client, ways) in clients {
         if run(client, &["--version"], "").is_err() {
-            skip(&format!("{} is not installed; run .ci/clients", client.display()));
+            skip(&format!("{} is not installed; run .ci/install", client.display()));
             continue;
         }
         for way in ways {
@@ -341,6 +349,7 @@ async fn mysql_and_mariadb_command_line_clients_work() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn interactive_client_can_cancel_a_query() -> anyhow::Result<()> {
     if Terminal::is_missing() || run(Path::new("mariadb"), &["--version"], "").is_err() {
         skip("the client of MariaDB is not installed");
@@ -363,6 +372,7 @@ async fn interactive_client_can_cancel_a_query() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mycli_runs_a_query_in_a_terminal() -> anyhow::Result<()> {
     if Terminal::is_missing() || run(Path::new("mycli"), &["--version"], "").map_or(true, |asked| asked.code != Some(0))
     {
@@ -392,7 +402,7 @@ async fn advice(client: &mut Conn) -> anyhow::Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes a minute of CPU time"]
+#[ignore = "area tier"]
 async fn differential_test_statements_get_no_advice() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut node = NodeDescription::new(NodeKey::parse("db", "n1")?);
@@ -418,6 +428,7 @@ async fn differential_test_statements_get_no_advice() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn recorded_client_statements_get_mysql_compatible_responses() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut client = Conn::new(at(&cluster.member(1).mysql_addr)?.db_name(Some("unum"))).await?;

@@ -29,16 +29,19 @@ fn described(cluster: &Cluster) -> anyhow::Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn publishes_tables_and_applies_settings() -> anyhow::Result<()> {
     run_over_tls(&["test_registration.py", "test_tables.py", "test_settings.py"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn survives_crashes_and_forks() -> anyhow::Result<()> {
     run_over_tls(&["test_processes.py"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn node_info_matches_the_rust_collector() -> anyhow::Result<()> {
     if skip_unless(&["python3", "-c", "import psutil"]) {
         return Ok(());
@@ -47,6 +50,7 @@ async fn node_info_matches_the_rust_collector() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn each_gunicorn_worker_is_a_node() -> anyhow::Result<()> {
     if skip_unless(&["python3", "-c", "import flask, gunicorn"]) {
         return Ok(());
@@ -55,6 +59,7 @@ async fn each_gunicorn_worker_is_a_node() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn survives_killed_and_frozen_replicas() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     for id in 1..=3 {

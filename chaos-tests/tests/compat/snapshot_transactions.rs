@@ -14,6 +14,7 @@ async fn read(connection: &mut Conn) -> mysql_async::Result<i64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn snapshot_transaction_is_ended_by_the_same_statements_as_in_mariadb() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Mariadb, &[]).await? else { return Ok(()) };
     server.query("CREATE DATABASE unum; CREATE TABLE unum.cluster_counter AS SELECT 'a' AS node_id, 0 AS value")?;
@@ -60,6 +61,7 @@ async fn snapshot_transaction_is_ended_by_the_same_statements_as_in_mariadb() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn ordinary_transactions_read_current_data_and_snapshot_transactions_use_current_grants() -> anyhow::Result<()> {
     let (cluster, _authority) = Cluster::start_secured(1).await?;
     let root = cluster.client_of_all()?;

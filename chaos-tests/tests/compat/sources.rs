@@ -119,6 +119,7 @@ interval = "300ms"
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> {
     let Some(site) = Site::start().await? else { return Ok(()) };
     let Site { maria, postgres, redis, .. } = &site;
@@ -212,6 +213,7 @@ async fn different_databases_publish_into_common_tables() -> anyhow::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn replication_topology_and_failures_are_published() -> anyhow::Result<()> {
     let Some(mut site) = Site::start().await? else { return Ok(()) };
     let (maria, postgres, redis) =
@@ -265,6 +267,7 @@ async fn replication_topology_and_failures_are_published() -> anyhow::Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
     let Some(mut site) = Site::start().await? else { return Ok(()) };
     site.maria.query("GRANT SUPER ON *.* TO unum@'%'")?;
@@ -327,6 +330,7 @@ async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn source_failures_are_isolated_and_the_agent_config_reloads() -> anyhow::Result<()> {
     let Some(mut site) = Site::start().await? else { return Ok(()) };
     let (file, path) = (site.file(""), site.path("agent.toml"));

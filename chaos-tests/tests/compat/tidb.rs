@@ -104,6 +104,7 @@ impl Monitor {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn locks_errors_and_plans_are_published_with_literals_redacted() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     server.plant(MARKER).await?;
@@ -157,6 +158,7 @@ async fn locks_errors_and_plans_are_published_with_literals_redacted() -> anyhow
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn statement_totals_keep_accumulating_across_tidb_summary_windows() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     server.stage_window("1-before").await?;
@@ -186,6 +188,7 @@ async fn statement_totals_keep_accumulating_across_tidb_summary_windows() -> any
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn set_config_respects_the_scope_of_each_variable() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     let monitor = Monitor::of(&server, "").await?;
@@ -225,6 +228,7 @@ async fn set_config_respects_the_scope_of_each_variable() -> anyhow::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn slow_queries_keep_arriving_when_the_time_zone_is_east_of_the_host() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     let monitor = Monitor::of(&server, "local = false").await?;
@@ -254,6 +258,7 @@ async fn slow_queries_keep_arriving_when_the_time_zone_is_east_of_the_host() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn database_add_lists_every_grant_for_metadata_locks() -> anyhow::Result<()> {
     let Some(server) = Server::start().await? else { return Ok(()) };
     let (cluster, url) = (Cluster::start(1).await?, format!("mysql://bare@127.0.0.1:{}", server.port));
@@ -267,6 +272,7 @@ async fn database_add_lists_every_grant_for_metadata_locks() -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn discovered_status_port_is_read_with_mutual_tls() -> anyhow::Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());

@@ -96,6 +96,7 @@ async fn answer(connection: &mut Conn, sql: &str) -> Result<Vec<Vec<Option<Strin
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn views_behave_as_in_mysql() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Mysql, &[]).await? else { return Ok(()) };
     server.query(
@@ -128,6 +129,7 @@ async fn views_behave_as_in_mysql() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn views_are_replicated_audited_dumped_and_backed_up() -> anyhow::Result<()> {
     if !is_installed("mariadb-dump") {
         skip("mariadb-dump is not installed");
@@ -175,6 +177,7 @@ async fn views_are_replicated_audited_dumped_and_backed_up() -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn changing_a_view_requires_a_privilege() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = cluster.client_of_all()?;

@@ -50,7 +50,7 @@ fn children(of: u32) -> (usize, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root"]
+#[ignore = "area tier"]
 async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let dir = tempfile::tempdir()?;
@@ -128,7 +128,7 @@ async fn agent_keeps_pushing_while_a_mount_hangs() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root"]
+#[ignore = "area tier"]
 async fn a_replica_starts_and_serves_while_a_mount_hangs() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let mut cluster = Cluster::prepare(1, "")?;

@@ -99,7 +99,7 @@ impl Database {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn rules_wait_for_samples_that_take_longer_than_their_interval() -> anyhow::Result<()> {
     const LACKS_SAMPLES: &str =
         "SELECT name FROM inspection.rules WHERE message LIKE '%no samples are being taken' ORDER BY name";
@@ -197,7 +197,7 @@ async fn screening_only_recent_samples_finds_the_earlier_onset_and_skips_ended_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn an_incident_alerts_once_with_its_cause_and_resolves_only_when_it_ends() -> anyhow::Result<()> {
     let receiver = Receiver::start().await?;
     let config = receiver.section("json", "") + "[alerts]\nconsole_url = 'https://unum.example'";
@@ -249,7 +249,7 @@ async fn an_incident_alerts_once_with_its_cause_and_resolves_only_when_it_ends()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn analysis_obeys_grants_and_purges_and_reports_its_failures() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = without_builtin_rules(&cluster).await?;

@@ -43,7 +43,7 @@ fn hash(text: &str) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn new_cluster_is_restored_from_a_backup() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
@@ -206,7 +206,7 @@ async fn recovery_from_the_last_replica_keeps_all_acknowledged_writes() -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn replicas_that_rejoin_a_restored_cluster_get_their_settings() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(2).await?;
     let until_both_have = async |client: &unum_client::Client, value: &str, after: u64| {

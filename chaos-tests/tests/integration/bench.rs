@@ -13,7 +13,7 @@ fn bench(work: &str, args: &[&str]) -> anyhow::Result<Vec<serde_json::Value>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn every_workload_runs_and_reports_results() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let endpoints: Vec<String> = (1..=3).map(|id| cluster.member(id).addr.clone()).collect();
@@ -60,7 +60,7 @@ async fn every_workload_runs_and_reports_results() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn a_recorded_node_is_replayed_as_a_fleet() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let (member, file) = (cluster.member(1), cluster.dir().join("recording").display().to_string());

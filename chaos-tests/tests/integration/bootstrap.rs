@@ -20,7 +20,7 @@ async fn until_waits(cluster: &Cluster, id: u64) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn cluster_bootstraps_once_and_late_initial_members_join() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, "")?;
     cluster.spawn(1)?;
@@ -62,7 +62,7 @@ async fn cluster_bootstraps_once_and_late_initial_members_join() -> anyhow::Resu
 
 /// With two of three replicas wiped and the third down, no running replica knows of the old cluster.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn wiped_initial_members_do_not_bootstrap_again() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     // A replica records a peer's data directory ID after seeing it twice.
@@ -164,7 +164,7 @@ async fn client_rejects_a_different_cluster_at_the_same_address() -> anyhow::Res
 
 /// The initial members' addresses may now belong to other replicas with different certificates.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn wiped_initial_member_discovers_the_cluster_through_replacement_replicas() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(3, "") })?;
     cluster.start_all().await?;

@@ -24,7 +24,7 @@ fn client(cluster: &Cluster, certificates: Option<Certificates>) -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn mtls_cluster_supports_failover_joins_and_renewal() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     publisher(&cluster.client_of_all()?, "a").push(counter(7)).await?;
@@ -252,7 +252,7 @@ async fn password_leaks(certificates: bool) -> anyhow::Result<Vec<&'static str>>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn secret_setting_is_readable_only_by_its_node() -> anyhow::Result<()> {
     let (closed, open) = tokio::try_join!(password_leaks(true), password_leaks(false))?;
     assert!(closed.is_empty(), "{closed:?}");

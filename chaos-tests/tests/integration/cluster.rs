@@ -8,7 +8,7 @@ use unum_chaos_tests::harness::query::term;
 use unum_client::{Client, Error};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn acknowledged_push_is_visible_on_every_replica() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let clients = [cluster.client(1)?, cluster.client(2)?, cluster.client(3)?];
@@ -91,7 +91,7 @@ async fn pushes_and_queries_survive_leader_failure() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn agent_keeps_pushing_through_leader_failure() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let args = ["agent", "--node-type", "tikv", "--id", "tikv_1", "--interval", "50ms", "--endpoints"];
@@ -136,7 +136,7 @@ async fn reads_without_quorum_time_out_instead_of_returning_stale_rows() -> anyh
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn data_survives_a_graceful_restart_of_all_replicas() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let before = publisher(&cluster.client(1)?, "a").push(counter(7)).await?.revision;
@@ -158,7 +158,7 @@ async fn data_survives_a_graceful_restart_of_all_replicas() -> anyhow::Result<()
 /// A restarted leader may have acknowledged more than it has applied. If it resumed leading, it would serve
 /// stale reads.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn restarted_leader_needs_an_election_before_serving_reads() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -180,7 +180,7 @@ async fn restarted_leader_needs_an_election_before_serving_reads() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn replica_behind_the_purged_log_catches_up_from_a_snapshot() -> anyhow::Result<()> {
     let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 5\n";
     let mut cluster = Cluster::start_with(3, config).await?;

@@ -230,7 +230,7 @@ async fn session_expires_unless_the_replica_that_issued_it_renews_it() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs curl"]
+#[ignore = "area tier"]
 async fn tls_cookie_is_secure_and_browser_certificates_authenticate_only_console_requests() -> Result<()> {
     if let Some(why) = missing(false, &["curl"]) {
         skip(&why);
@@ -271,7 +271,7 @@ async fn tls_cookie_is_secure_and_browser_certificates_authenticate_only_console
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root and curl"]
+#[ignore = "area tier"]
 async fn remote_plaintext_connection_gets_no_login_form() -> Result<()> {
     // This address exists only in the test's network namespace.
     const SERVER: &str = "192.0.2.1";
@@ -319,7 +319,7 @@ fn report_request(changes: Json) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn http_report_equals_the_cli_report_for_the_same_grants() -> Result<()> {
     let (cluster, authority) = cluster_with_reader(1).await?;
     let (root, console) = (cluster.client(1)?, console_client(&cluster.member(1).http_addr));

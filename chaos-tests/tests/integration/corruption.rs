@@ -167,14 +167,14 @@ struct Original {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn data_directory_corruption_is_detected_or_harmless() -> anyhow::Result<()> {
     assert!(detected_cases(0..16).await? > 0, "no case hit anything");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: 304 more cases"]
+#[ignore = "area tier"]
 async fn data_directory_corruption_is_detected_or_harmless_at_many_positions() -> anyhow::Result<()> {
     assert!(detected_cases(16..320).await? > 80, "too few corruptions hit live data");
     Ok(())
@@ -248,7 +248,7 @@ async fn files_with_a_push(encrypted: bool) -> anyhow::Result<(Cluster, usize)> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn encrypted_directory_has_no_plaintext_and_supports_key_rotation() -> anyhow::Result<()> {
     assert!(files_with_a_push(false).await?.1 >= 3, "the plaintext must be detectable without encryption");
     let (mut cluster, found) = files_with_a_push(true).await?;

@@ -31,7 +31,7 @@ fn total(cluster: &Cluster, metric: &str) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn pushes_stay_deltas_across_failover_and_restart() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;

@@ -9,7 +9,7 @@ use unum_chaos_tests::harness::http::Http;
 use unum_client::Client;
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 fn demo_runs_queries_and_removes_its_directory() -> anyhow::Result<()> {
     let temporary = tempfile::tempdir()?;
     let output = Command::new(binary("unumd")?)
@@ -29,7 +29,7 @@ fn demo_runs_queries_and_removes_its_directory() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 fn demo_program_applies_a_setting() -> anyhow::Result<()> {
     let output = Command::new(binary("unumd")?)
         .args(["demo", "--format", "csv", "-e", "SET CONFIG web log.level = 'debug' WAIT"])
@@ -40,7 +40,7 @@ fn demo_program_applies_a_setting() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 fn demo_exits_with_1_on_an_invalid_statement() -> anyhow::Result<()> {
     let output = Command::new(binary("unumd")?).args(["demo", "-e", "SELECT * FROM nodess"]).output()?;
     assert_eq!(output.status.code(), Some(1));
@@ -79,7 +79,7 @@ async fn await_values(client: &Client, sql: &str, expected: &[&str]) -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes four minutes"]
+#[ignore = "area tier"]
 async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let args = ["demo", "--scenario", "incident"].map(str::to_owned);

@@ -10,7 +10,7 @@ const NODES: usize = 150;
 const PAYLOAD_BYTES: usize = 60_000;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn removing_data_reclaims_disk_space() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(1, CONFIG).await?;
     let client = cluster.client(1)?;

@@ -18,7 +18,7 @@ const IDLE: Duration = Duration::from_secs(7);
 
 /// Connections survive the loss of DNS records, and a leader failure then causes only one election.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root"]
+#[ignore = "area tier"]
 async fn lost_dns_records_cause_no_disconnect_or_election() -> anyhow::Result<()> {
     if let Some(why) = Namespace::unavailable() {
         skip(&why);

@@ -51,7 +51,7 @@ fn assert_nothing_passed(done: &Finished) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn reports_each_stage_from_bootstrap_to_total_outage() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(3, RELAXED)?;
     (1..=3).try_for_each(|id| cluster.spawn(id))?;
@@ -122,7 +122,7 @@ async fn detects_an_upgrade_that_is_not_finalized() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs faketime"]
+#[ignore = "area tier"]
 async fn detects_clock_skew() -> anyhow::Result<()> {
     if let Some(why) = Setup::clocks_unavailable() {
         skip(&why);
@@ -140,7 +140,7 @@ async fn detects_clock_skew() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs faketime"]
+#[ignore = "area tier"]
 async fn detects_expiring_certificates() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let flags = connection_flags(&cluster)?;
@@ -178,7 +178,7 @@ async fn slow_proxy(to: String, delay: Duration) -> anyhow::Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn detects_peer_latency() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(2, RELAXED)?;
     let peers = cluster.peers();

@@ -29,7 +29,7 @@ fn newcomer(dir: &Path, id: &str, address: &str, at: &str, token: &str) -> anyho
 
 /// Uses the commands from docs/SECURITY.md.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = authority.issue("user/root")?.display().to_string();
@@ -107,7 +107,7 @@ async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
 
 /// Uses the commands from docs/SECURITY.md, and kills the leader between two enrollments.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = authority.issue("user/root")?.display().to_string();
@@ -169,7 +169,7 @@ async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn host_enrollment_token_authorizes_only_the_nodes_of_that_host() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let (root, endpoint) = (authority.issue("user/root")?.display().to_string(), &cluster.member(1).addr);

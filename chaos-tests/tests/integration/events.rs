@@ -14,7 +14,7 @@ async fn publish_nodes(client: &Client) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn a_recorded_event_reaches_the_table_the_history_and_the_report_once() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -55,7 +55,7 @@ async fn a_recorded_event_reaches_the_table_the_history_and_the_report_once() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn a_user_records_events_only_for_granted_nodes() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let user = |name: &str| cluster.client_as(authority.certificates(name)?);

@@ -87,7 +87,7 @@ impl ExternalCa {
 }
 
 #[test]
-#[ignore = "slow tier: needs OpenSSL"]
+#[ignore = "area tier"]
 fn external_ca_defects_are_explained() -> anyhow::Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());
@@ -115,7 +115,7 @@ fn external_ca_defects_are_explained() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs OpenSSL"]
+#[ignore = "area tier"]
 async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());

@@ -108,7 +108,7 @@ fn change_of(result: &QueryResult) -> anyhow::Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn config_changes_converge_through_agent_downtime_and_failover() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT).with_user("dba");
@@ -275,7 +275,7 @@ async fn invalid_changes_are_rejected_with_a_remedy_and_no_effect() -> anyhow::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn secret_setting_is_applied_and_hidden_from_system_tables() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
@@ -318,7 +318,7 @@ async fn secret_setting_is_applied_and_hidden_from_system_tables() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn set_config_applies_to_replicas_and_persists() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[publish]\ninterval_ms = 300\n").await?;
     let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT);
@@ -423,7 +423,7 @@ async fn agent_survives_an_unpublishable_configuration() -> anyhow::Result<()> {
 
 /// Plants canary secrets in every input and searches every output for them.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn secrets_appear_in_no_table_log_or_metric() -> anyhow::Result<()> {
     const CANARIES: [&str; 8] = [
         "canary-file",

@@ -24,7 +24,7 @@ async fn all(client: &Client, statements: &[&str]) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;
@@ -135,7 +135,7 @@ async fn unprivileged_users_cannot_see_or_kill_other_queries() -> anyhow::Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn password_works_at_every_replica_and_is_never_stored_or_logged() -> anyhow::Result<()> {
     const PASSWORD: &str = "correct-horse-Battery9";
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
@@ -196,7 +196,7 @@ async fn password_works_at_every_replica_and_is_never_stored_or_logged() -> anyh
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn revoked_client_loses_access_until_it_has_new_certificates() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(3).await?;
     let root = user(&cluster, &authority, "root", 1)?;

@@ -22,7 +22,7 @@ fn disk_bytes(cluster: &Cluster, replica: u64) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn samples_survive_failover_restarts_joins_and_corruption() -> anyhow::Result<()> {
     // A joining replica gets a Raft snapshot, so it cannot write the earlier samples itself.
     let config = "[raft]\nraft_snapshot_entries = 100\nraft_log_entries_kept = 0";
@@ -60,7 +60,7 @@ async fn samples_survive_failover_restarts_joins_and_corruption() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn automatic_sampling_continues_after_failover() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
@@ -91,7 +91,7 @@ async fn concurrent_statements_lose_no_samples() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn blocks_expire_by_size_and_age_unless_pinned() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut model = Model::new(&cluster).await?;
@@ -120,7 +120,7 @@ async fn blocks_expire_by_size_and_age_unless_pinned() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn dropped_data_stays_in_history_until_purged() -> anyhow::Result<()> {
     const PAYLOAD_BYTES: usize = 60_000;
     let cluster = Cluster::start(2).await?;
@@ -148,7 +148,7 @@ async fn dropped_data_stays_in_history_until_purged() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn samples_are_lost_only_when_no_member_has_them() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[raft]\nraft_snapshot_entries = 100").await?;
     let mut model = Model::new(&cluster).await?;
@@ -185,7 +185,7 @@ async fn samples_are_lost_only_when_no_member_has_them() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn a_replica_that_is_low_on_space_skips_samples_and_copies_them_later() -> anyhow::Result<()> {
     let cluster = Cluster::start(2).await?;
     let mut model = Model::new(&cluster).await?;
@@ -215,7 +215,7 @@ async fn a_replica_that_is_low_on_space_skips_samples_and_copies_them_later() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn recovery_and_backups_with_history_keep_the_samples() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { encrypted: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;

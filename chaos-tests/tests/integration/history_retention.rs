@@ -34,7 +34,7 @@ fn file_sizes(directory: &std::path::Path) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn lost_samples_are_readable_after_their_files_return() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let mut model = Model::new(&cluster).await?;
@@ -57,7 +57,7 @@ async fn lost_samples_are_readable_after_their_files_return() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn full_disk_deletes_the_oldest_block_locally_and_the_block_expires_once_no_quorum_stores_it() -> Result<()> {
     if let Some(why) = missing(true, &["mount"]) {
         skip(&why);
@@ -107,7 +107,7 @@ async fn full_disk_deletes_the_oldest_block_locally_and_the_block_expires_once_n
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn early_expiry_raises_an_alarm_that_names_the_largest_table_and_node() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = Model::new(&cluster).await?.client;
@@ -133,7 +133,7 @@ async fn early_expiry_raises_an_alarm_that_names_the_largest_table_and_node() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn frozen_follower_does_not_delay_samples() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     Model::new(&cluster).await?;

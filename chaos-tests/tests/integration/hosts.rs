@@ -68,7 +68,7 @@ fn df(namespace: &Namespace, path: &Path) -> anyhow::Result<[u64; 3]> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root"]
+#[ignore = "area tier"]
 async fn disk_usage_matches_df() -> anyhow::Result<()> {
     let root_is_disk = std::fs::read_to_string("/proc/self/mounts")?
         .lines()
@@ -133,7 +133,7 @@ async fn disk_usage_matches_df() -> anyhow::Result<()> {
 
 /// An unreadable kernel file must yield NULL, because 0 would look like a measurement.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root"]
+#[ignore = "area tier"]
 async fn unreadable_host_measurements_are_null() -> anyhow::Result<()> {
     if unavailable(Namespace::unavailable()) {
         return Ok(());
@@ -194,7 +194,7 @@ impl Drop for Cgroup {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root"]
+#[ignore = "area tier"]
 async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
     const LIMIT: u64 = 512 << 20;
     let limit = LIMIT.to_string();
@@ -246,7 +246,7 @@ async fn node_info_reflects_cgroup_limits() -> anyhow::Result<()> {
 
 /// Bridge and veth traffic also crosses the NIC. The published address must track the current default route.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root and socat"]
+#[ignore = "area tier"]
 async fn published_host_address_follows_the_interface_of_the_default_route() -> anyhow::Result<()> {
     if unavailable(Namespace::unavailable().or_else(|| missing(true, &["ip", "socat"]))) {
         return Ok(());
@@ -300,7 +300,7 @@ async fn published_host_address_follows_the_interface_of_the_default_route() -> 
 
 /// As PID 1 in a container, the agent must reap the orphans of its hooks.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs root"]
+#[ignore = "area tier"]
 async fn agent_as_pid_1_reaps_orphans() -> anyhow::Result<()> {
     if unavailable(missing(true, &["unshare", "ps"])) {
         return Ok(());

@@ -31,7 +31,7 @@ fn http(cluster: &Cluster, query: &str, accept: &str, sql: &str) -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn invalid_cell_is_reported_with_its_node_until_the_value_is_replaced() -> anyhow::Result<()> {
     const MAX: &str = "SELECT MAX(ms) AS ms FROM cluster_lat";
     let cluster = Cluster::start(1).await?;
@@ -111,7 +111,7 @@ async fn existing_columns_decide_how_the_cli_and_http_read_a_push() -> anyhow::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn watch_waits_for_the_cluster_if_the_input_depends_on_its_columns() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     push(&cluster, "a", "jobs", r#"{"done":1}"#)?;

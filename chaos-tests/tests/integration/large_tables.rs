@@ -33,7 +33,7 @@ async fn rows(client: &Client, sql: &str) -> anyhow::Result<Vec<(String, i64)>> 
 
 /// The push has thirty parts. Concurrent readers must see the rows of exactly one push, at one revision.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn multipart_push_is_atomic() -> anyhow::Result<()> {
     const ROWS: usize = 60_000;
     const GENERATIONS: &str =
@@ -204,7 +204,7 @@ async fn appended_rows_appear_once_after_another_node_is_dropped() -> anyhow::Re
 /// The push has three of the more than 100 columns of `statements_summary`, so filling in the missing columns makes it
 /// many times larger.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn follower_accepts_a_large_push_with_few_of_the_columns_of_a_builtin_table() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let follower = cluster.client(cluster.leader(1).await? % 3 + 1)?;

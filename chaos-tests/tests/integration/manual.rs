@@ -80,7 +80,7 @@ fn broken_links(root: &Path) -> Result<Vec<String>> {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 fn links_resolve() -> Result<()> {
     let broken = broken_links(&root()?)?;
     ensure!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));

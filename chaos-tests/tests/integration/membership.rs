@@ -16,7 +16,7 @@ async fn role(cluster: &Cluster, id: u64) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn new_replica_catches_up_is_promoted_and_outlives_the_removed_leader() -> anyhow::Result<()> {
     // The log is purged, so the new replica catches up from a snapshot whose membership does not include it.
     let config = "[raft]\nraft_snapshot_entries = 40\nraft_log_entries_kept = 5\n";
@@ -89,7 +89,7 @@ async fn wiped_replica_cannot_rejoin_under_its_old_id() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn a_leader_that_was_a_follower_forgets_a_removed_member() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client(1)?;
@@ -141,7 +141,7 @@ async fn leadership_transfers_to_the_requested_replica() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -186,7 +186,7 @@ async fn membership_change_that_would_lose_quorum_is_rejected() -> anyhow::Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn refusals_without_a_quorum_advise_starting_the_voters() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     cluster.make_leader(1).await?;
@@ -337,7 +337,7 @@ async fn unknown_outcome_is_distinguished_from_no_effect() -> anyhow::Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn one_command_replaces_a_dead_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
@@ -360,7 +360,7 @@ async fn one_command_replaces_a_dead_replica() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn cluster_recovers_after_peer_addresses_change() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
@@ -414,7 +414,7 @@ async fn cluster_recovers_after_peer_addresses_change() -> anyhow::Result<()> {
 
 /// Simulates a full disk with a 1 TiB reserve.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn leader_with_a_full_disk_transfers_leadership_every_time() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -461,7 +461,7 @@ async fn until_settings_are_published(client: &Client, replicas: usize) -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn removed_replica_exits_when_most_former_peers_are_gone() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     cluster.make_leader(1).await?;
@@ -477,7 +477,7 @@ async fn removed_replica_exits_when_most_former_peers_are_gone() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn joining_survives_a_leader_that_hangs() -> anyhow::Result<()> {
     // The election starts only after replica 1 has forwarded the request.
     let config = "[raft]\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 2000\n";

@@ -41,7 +41,7 @@ async fn down_node_keeps_its_rows_and_status_across_failover() -> anyhow::Result
 
 /// Unchanged pushes write only occasional heartbeat entries to the log, and the rows stay visible.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn unchanged_pushes_keep_rows_fresh_with_few_log_entries() -> anyhow::Result<()> {
     const PUSHES: u32 = 200;
     let mut cluster = Cluster::start(3).await?;
@@ -72,7 +72,7 @@ async fn unchanged_pushes_keep_rows_fresh_with_few_log_entries() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 async fn removed_node_needs_a_new_epoch_to_push_again() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
@@ -207,7 +207,7 @@ async fn killed_agent_regains_its_lease_on_restart() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn session_reads_are_monotonic_and_stale_reads_need_no_quorum() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.leader(1).await?;
@@ -343,7 +343,7 @@ async fn column_types_widen_with_later_pushes() -> anyhow::Result<()> {
 
 /// Simulates short-lived nodes that create one table per day.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn unused_tables_and_columns_expire() -> anyhow::Result<()> {
     let cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
@@ -446,7 +446,7 @@ async fn silent_ephemeral_node_is_removed_and_causes_no_warning() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn outage_of_the_cluster_does_not_count_against_an_ephemeral_node() -> anyhow::Result<()> {
     const TTL_MS: u32 = 5_000;
     let mut cluster = Cluster::start(1).await?;

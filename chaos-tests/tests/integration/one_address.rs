@@ -27,7 +27,7 @@ async fn push_and_read(client: Client, rounds: Arc<AtomicI64>) -> anyhow::Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn client_fails_no_call_during_a_rolling_restart() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let address = proxy::balance(cluster.endpoints()).await?;
@@ -51,7 +51,7 @@ async fn client_fails_no_call_during_a_rolling_restart() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn operator_commands_succeed() -> anyhow::Result<()> {
     let (cluster, _authority) = Cluster::start_secured(3).await?;
     let address = proxy::balance(cluster.endpoints()).await?;

@@ -9,7 +9,7 @@ use unum_chaos_tests::harness::manual::{Page, files, has_extension, read, root};
 
 /// The steps are in `deploy/debian/test/single.sh`.
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 fn manual_works_under_systemd() -> Result<()> {
     if let Some(why) = missing(true, &["help2man", "mmdebstrap", "systemd-nspawn"]) {
         skip(&why);
@@ -26,7 +26,7 @@ fn manual_works_under_systemd() -> Result<()> {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 fn packaged_manual_has_a_sample_agent_file_and_no_broken_links() -> Result<()> {
     let out = tempfile::tempdir()?;
     let copied = run(&root()?.join("deploy/copy-manual.sh"), &[&out.path().to_string_lossy()], "")?;

@@ -38,7 +38,7 @@ async fn open_prompt(cluster: &Cluster, home: &Path) -> anyhow::Result<Terminal>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs tmux"]
+#[ignore = "area tier"]
 async fn interactive_session_matches_the_golden_transcript() -> anyhow::Result<()> {
     if Terminal::is_missing() {
         return Ok(());
@@ -98,7 +98,7 @@ async fn interactive_session_matches_the_golden_transcript() -> anyhow::Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs tmux"]
+#[ignore = "area tier"]
 async fn tab_completes_once_a_slow_server_has_sent_the_names() -> anyhow::Result<()> {
     if Terminal::is_missing() {
         return Ok(());

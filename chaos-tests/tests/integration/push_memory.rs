@@ -92,13 +92,13 @@ async fn check_concurrent_pushes(parameters: &str, body: &str, expected: [usize;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes minutes of CPU time"]
+#[ignore = "area tier"]
 async fn concurrent_sparse_pushes_stay_within_the_memory_limit() -> anyhow::Result<()> {
     check_concurrent_pushes("format=ndjson", &sparse_json(97_000), [97_000, 194, 194]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn small_bodies_with_a_wide_schema_stay_within_the_memory_limit() -> anyhow::Result<()> {
     let schema: Vec<String> = (0..COLUMNS).map(|column| format!("c{column}+BIGINT")).collect();
     let parameters = format!("format=csv&append&schema={}", schema.join(","));

@@ -63,7 +63,7 @@ async fn kill_works_on_a_new_peer_connection() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn query_statistics_are_visible_from_every_replica() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(3, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
     let at_1 = cluster.client(1)?.with_user("dba");
@@ -119,7 +119,7 @@ const ENDLESS_JOINS: [&str; 2] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn endless_joins_do_not_starve_other_queries() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -158,7 +158,7 @@ async fn endless_joins_do_not_starve_other_queries() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn query_ends_even_if_its_client_stops_reading() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -188,7 +188,7 @@ async fn query_ends_even_if_its_client_stops_reading() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn replica_publishes_a_process_list_of_many_long_statements() -> anyhow::Result<()> {
     const MANY: i64 = 160;
     let cluster = Cluster::start_with(1, "[publish]\ninterval_ms = 200\n").await?;

@@ -191,7 +191,7 @@ async fn measure(cluster: &Cluster, queries: &[String], duration: Duration) -> a
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn mixed_heavy_queries_stay_within_the_memory_limit() -> anyhow::Result<()> {
     if !cfg!(target_os = "linux") {
         skip("the measurement needs /proc");
@@ -206,7 +206,7 @@ async fn mixed_heavy_queries_stay_within_the_memory_limit() -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes minutes, and gigabytes of memory if it fails"]
+#[ignore = "area tier"]
 async fn each_kind_of_heavy_query_stays_within_the_memory_limit() -> anyhow::Result<()> {
     const IN_SECOND_BLOCK: u64 = 62;
     let (mut cluster, sealed) = start_with_large_table().await?;

@@ -26,7 +26,7 @@ async fn followers(cluster: &Cluster) -> anyhow::Result<(u64, u64, u64)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn rolled_back_replica_recovers_its_lost_entries() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (leader, past, other) = followers(&cluster).await?;
@@ -90,7 +90,7 @@ async fn prepare_lagging_followers() -> anyhow::Result<(Cluster, [u64; 3], PathB
 
 /// While the only replica with all writes is down, a copied directory must not complete a quorum.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn copied_directory_cannot_elect_a_leader_that_lacks_committed_entries() -> anyhow::Result<()> {
     let (mut cluster, [leader, past, away], saved) = prepare_lagging_followers().await?;
     copy_back(&cluster, past, &saved)?;
@@ -115,7 +115,7 @@ async fn copied_directory_cannot_elect_a_leader_that_lacks_committed_entries() -
 /// A machine rollback is undetectable while the only replica with the lost writes is down. When that replica returns,
 /// it must not serve its diverged state.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn replica_left_behind_by_a_rollback_serves_no_diverged_reads() -> anyhow::Result<()> {
     let (mut cluster, [leader, past, away], saved) = prepare_lagging_followers().await?;
     cluster.roll_back(past, &saved)?;

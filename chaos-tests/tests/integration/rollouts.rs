@@ -45,7 +45,7 @@ async fn check_read_privileges(root: &Client, dba: &Client) -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn failed_and_untested_rollouts_exit_with_1_and_need_force_to_continue() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let fleet = JournaledFleet::start(&cluster, vec![Vec::new(); 2]).await?;
@@ -83,7 +83,7 @@ async fn failed_and_untested_rollouts_exit_with_1_and_need_force_to_continue() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn rollout_pauses_without_privileges_or_metrics_and_its_guard_trips_on_a_down_node() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let args = |node| anyhow::Ok(vec!["--ttl=4s".into(), format!("--certs={}", authority.issue(node)?.display())]);
@@ -140,7 +140,7 @@ async fn publish(client: &Client, id: &str, role: &str, applied: &watch::Sender<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn builtin_finding_on_the_standby_trips_the_guard_before_the_primary_changes() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;

@@ -120,7 +120,7 @@ async fn until_mode(shared: &Shared, mode: &str) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn evictions_stop_at_one_primary_and_the_verdict_names_them_and_a_new_node() -> anyhow::Result<()> {
     let [standby, canary, other, new] = ["s1", "p1", "p2", "s2"].map(server);
     new.send_modify(|server| server.has_joined = false);
@@ -143,7 +143,7 @@ async fn evictions_stop_at_one_primary_and_the_verdict_names_them_and_a_new_node
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn errors_on_the_canary_trip_the_last_stage() -> anyhow::Result<()> {
     let [canary, other] = ["p1", "p2"].map(server);
     with_servers(&[&canary, &other], async |client: &Client| {
@@ -156,7 +156,7 @@ async fn errors_on_the_canary_trip_the_last_stage() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn shared_slowdown_pauses_with_an_alert_until_a_user_decides() -> anyhow::Result<()> {
     let [canary, other] = ["p1", "p2"].map(server);
     let serve = |per_s: f64| {
@@ -180,7 +180,7 @@ async fn shared_slowdown_pauses_with_an_alert_until_a_user_decides() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn failed_restart_and_lost_primary_pause_the_rollout() -> anyhow::Result<()> {
     let [standby, primary] = ["s1", "p1"].map(server);
     with_servers(&[&standby, &primary], async |client: &Client| {

@@ -18,7 +18,7 @@ async fn status(client: &Client, rule: &str) -> anyhow::Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn finding_survives_failover_and_restarts_and_refers_to_the_sample_that_triggered_it() -> anyhow::Result<()> {
     let mut cluster = Cluster::start_with(3, "[raft]\nraft_snapshot_entries = 100\nraft_log_entries_kept = 0").await?;
     let client = without_builtin_rules(&cluster).await?;
@@ -63,7 +63,7 @@ async fn finding_survives_failover_and_restarts_and_refers_to_the_sample_that_tr
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn errors_and_stale_nodes_never_resolve_a_finding() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
@@ -111,7 +111,7 @@ async fn errors_and_stale_nodes_never_resolve_a_finding() -> anyhow::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn a_rule_is_skipped_only_while_its_inputs_are_unchanged() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
@@ -153,7 +153,7 @@ async fn a_rule_is_skipped_only_while_its_inputs_are_unchanged() -> anyhow::Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn rules_are_evaluated_at_the_sample_time_and_within_resource_limits() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
@@ -211,7 +211,7 @@ async fn rules_are_evaluated_at_the_sample_time_and_within_resource_limits() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn builtin_rules_run_on_a_new_cluster_and_can_be_restored() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client_of_all()?;
@@ -305,7 +305,7 @@ async fn rules_run_as_their_owner_and_findings_are_filtered_by_reader_privileges
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn findings_fire_and_resolve_while_history_is_off() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;

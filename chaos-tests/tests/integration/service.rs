@@ -15,7 +15,7 @@ const BUSY: Duration = Duration::from_secs(4);
 const BLOCK_OUTPUT: &str = r#"mkfifo "$0" && exec 3<>"$0" && exec "$@" >"$0" 2>&1"#;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn blocked_log_output_stalls_neither_replica_nor_agent() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare(1, "")?;
     let pipe = |name: &str| cluster.dir().join(name).display().to_string();
@@ -94,7 +94,7 @@ async fn signals_reload_the_config_and_log_the_status() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn only_a_watched_config_is_reloaded_without_a_signal() -> anyhow::Result<()> {
     const ROWS_MAX: &str = "SELECT value FROM cluster_config WHERE `key` = 'sql.result_rows_max'";
     let unwatched = Cluster::start_with(1, "[sql]\nresult_rows_max = 600\n").await?;

@@ -65,7 +65,7 @@ async fn cluster_starts_from_the_files_of_unum_setup() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "slow tier: needs systemd-analyze"]
+#[ignore = "area tier"]
 fn systemd_units_are_unprivileged_and_hardened() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
     let out = dir.path().join("cluster");

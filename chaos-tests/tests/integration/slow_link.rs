@@ -52,7 +52,7 @@ async fn link(to: String, breaks_at: Arc<AtomicU64>, carried: Arc<AtomicU64>) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
     let config = format!("[raft]\nraft_snapshot_entries = {SNAPSHOT_ENTRIES}\nraft_log_entries_kept = 5\n");
     // Use TLS, which buffers data that a slow link cannot take immediately.

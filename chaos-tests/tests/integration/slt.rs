@@ -29,7 +29,7 @@ impl AsyncDB for Session {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn the_sql_tests_pass_on_three_replicas() -> anyhow::Result<()> {
     // Raise the threshold, so that a busy host adds no rows to `slow_query`.
     let cluster = Cluster::start_with(3, "[sql]\nslow_query_threshold_ms = 3600000\n").await?;

@@ -235,7 +235,7 @@ async fn a_watch_survives_the_loss_of_the_leader_and_of_its_replica() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn a_replica_without_a_quorum_ends_its_watches() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let mut node = publisher(&cluster.client(1)?, "a");
@@ -261,7 +261,7 @@ async fn a_replica_without_a_quorum_ends_its_watches() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn watch_event_stream_resumes_on_another_replica() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let mut node = publisher(&cluster.client_of_all()?, "a");
@@ -298,7 +298,7 @@ async fn watch_event_stream_resumes_on_another_replica() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn lost_access_ends_an_idle_watch() -> Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = cluster.client(1)?;
@@ -435,7 +435,7 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn watches_are_listed_and_can_be_killed_from_any_replica() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let (client, other) = (cluster.client_of_all()?, cluster.client(2)?);
@@ -528,7 +528,7 @@ async fn the_command_prints_changes_in_every_format() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs tmux"]
+#[ignore = "area tier"]
 async fn ctrl_c_ends_a_watch() -> Result<()> {
     if Terminal::is_missing() {
         return Ok(());

@@ -7,7 +7,7 @@ use unum_chaos_tests::webhook_receiver::Receiver;
 use unum_client::{DataType, NodeDescription, NodeKey, Table};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn webhooks_get_each_burst_once_across_failover() -> anyhow::Result<()> {
     let receiver = Receiver::start().await?;
     let sections = [("hang", ""), ("json", ""), ("small", ""), ("chat", "format = 'slack'\nmin_severity = 'critical'")];

@@ -67,7 +67,7 @@ fn only_a_wildcard_may_return_more_columns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: a thousand statements"]
+#[ignore = "gate tier"]
 async fn statements_of_earlier_releases_keep_their_columns_and_get_no_new_warning() -> anyhow::Result<()> {
     if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
         record(&Path::new(&dir).join(FILE)).await?;

@@ -1,4 +1,4 @@
-"""Fixtures for the secured replica that `cargo test --workspace --test compat integrations` starts."""
+"""Fixtures for the secured replica that `cargo test --workspace --test compat integrations -- --ignored` starts."""
 
 import os
 

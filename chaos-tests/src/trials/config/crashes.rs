@@ -19,12 +19,12 @@ pub(in crate::trials) const TRIAL: Trial = Trial {
     name: "config-crashes",
     about: "kills the agent, the database or the leader at each step of a configuration change",
     cases: &[
-        case!(slice 300 one_kill_of_each_process),
-        case!(long 2400 postgres),
-        case!(long 2400 mysql),
-        case!(long 2400 mariadb),
-        case!(long 2400 redis),
-        case!(long 1800 revert_without_unum),
+        case!(Area 300 one_kill_of_each_process),
+        case!(Manual 2400 postgres),
+        case!(Manual 2400 mysql),
+        case!(Manual 2400 mariadb),
+        case!(Manual 2400 redis),
+        case!(Manual 1800 revert_without_unum),
     ],
 };
 

@@ -17,10 +17,10 @@ pub(in crate::trials) const TRIAL: Trial = Trial {
     name: "config-harmless",
     about: "harmless rollouts under steady load complete without a pause",
     cases: &[
-        case!(slice 300 two_on_redis),
-        case!(long 1200 ten_on_postgres),
-        case!(long 1200 ten_on_mysql),
-        case!(long 1200 ten_on_redis),
+        case!(Area 300 two_on_redis),
+        case!(Manual 1200 ten_on_postgres),
+        case!(Manual 1200 ten_on_mysql),
+        case!(Manual 1200 ten_on_redis),
     ],
 };
 

@@ -18,11 +18,11 @@ pub(in crate::trials) const TRIAL: Trial = Trial {
     name: "config-sweep",
     about: "changes and rolls back every dynamic setting of real servers",
     cases: &[
-        case!(slice 200 ten_postgres_settings),
-        case!(long 3600 postgres),
-        case!(long 3600 mysql),
-        case!(long 3600 mariadb),
-        case!(long 3600 redis),
+        case!(Area 200 ten_postgres_settings),
+        case!(Manual 3600 postgres),
+        case!(Manual 3600 mysql),
+        case!(Manual 3600 mariadb),
+        case!(Manual 3600 redis),
     ],
 };
 

@@ -24,7 +24,12 @@ use crate::harness::rollouts::sample_quickly;
 pub(super) const TRIAL: Trial = Trial {
     name: "large-servers",
     about: "the cost of monitoring servers with 5,000 tables and statements, and 500 lock waiters",
-    cases: &[case!(long 1500 postgres), case!(long 1500 mysql), case!(long 1500 mariadb), case!(long 1500 redis)],
+    cases: &[
+        case!(Manual 1500 postgres),
+        case!(Manual 1500 mysql),
+        case!(Manual 1500 mariadb),
+        case!(Manual 1500 redis),
+    ],
 };
 
 const RUN: Duration = Duration::from_secs(20);

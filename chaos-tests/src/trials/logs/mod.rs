@@ -17,7 +17,7 @@ use crate::harness::markers;
 pub(super) const TRIAL: Trial = Trial {
     name: "logs",
     about: "exact counts and readable redaction of database errors",
-    cases: &[case!(long 240 postgres_errors), case!(long 240 mysql_errors), case!(long 240 mariadb_errors)],
+    cases: &[case!(Manual 240 postgres_errors), case!(Manual 240 mysql_errors), case!(Manual 240 mariadb_errors)],
 };
 
 const PLANTED: [&str; 2] = ["zqplanted", "735194682"];

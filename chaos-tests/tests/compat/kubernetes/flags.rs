@@ -16,6 +16,7 @@ fn serve(directory: &Path, variables: &str, flags: &str) -> anyhow::Result<Vec<S
 
 /// Every case fails before it listens, with a message that shows which values were in effect.
 #[test]
+#[ignore = "area tier"]
 fn command_line_overrides_the_environment_which_overrides_the_config_file() -> anyhow::Result<()> {
     let directory = tempfile::tempdir()?;
     let file = "[replica]\nid = 1\ndata_dir = 'd'\ncerts = 'from-file'\ninitial_cluster = '1=localhost:1'\n";
@@ -51,6 +52,7 @@ fn command_line_overrides_the_environment_which_overrides_the_config_file() -> a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn joining_skips_dead_addresses_and_removes_an_old_member_only_after_it_stops_listening() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;

@@ -7,6 +7,7 @@ use unum_chaos_tests::harness::host::{missing, skip};
 use unum_chaos_tests::harness::manual::{Shell, read, root};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn typical_mistakes_get_a_cause_and_a_remedy() -> Result<()> {
     if let Some(why) = missing(false, &["bash", "curl", "gzip"]) {
         skip(&why);

@@ -154,7 +154,7 @@ fn assert_close(reported: &serde_json::Value, expected: f64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn real_database_incidents_appear_among_the_top_findings_of_the_report() -> Result<()> {
     if let Some(why) = unavailable() {
         skip(&why);

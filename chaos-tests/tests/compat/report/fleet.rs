@@ -128,7 +128,7 @@ async fn simulate(client: &Client) -> Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn report_ranks_and_groups_findings_and_omits_data_that_the_user_may_not_read() -> Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let client = cluster.client_of_all()?;
@@ -220,6 +220,7 @@ async fn report_ranks_and_groups_findings_and_omits_data_that_the_user_may_not_r
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn report_on_a_cluster_without_databases_shows_no_data_and_no_failures() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;

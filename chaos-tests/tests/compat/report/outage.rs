@@ -14,6 +14,7 @@ use super::{Reporter, has, list, sample};
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn report_without_a_quorum_warns_while_waiting_and_marks_stale_data() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client(1)?;
@@ -37,6 +38,7 @@ async fn report_without_a_quorum_warns_while_waiting_and_marks_stale_data() -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn losing_quorum_during_a_report_writes_a_partial_report() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     cluster.make_leader(1).await?;

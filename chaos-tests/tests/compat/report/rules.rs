@@ -52,7 +52,7 @@ fn brief(report: &Json) -> Json {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn rule_findings_are_filtered_by_the_time_range_and_nodes_of_the_report() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;

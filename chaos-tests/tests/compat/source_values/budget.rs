@@ -19,6 +19,7 @@ async fn set_method(server: &Database, monitor: &Monitor, method: &str) -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn costly_table_is_slowed_and_rejected_logins_show_while_polls_succeed() -> anyhow::Result<()> {
     let Some((server, url)) = postgres::start(&[]).await? else { return Ok(()) };
     // No query fits this budget.

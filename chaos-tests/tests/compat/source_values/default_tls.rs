@@ -55,6 +55,7 @@ async fn add(url: &str, admin: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn postgres_is_encrypted_by_default_and_falls_back_like_libpq() -> Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());
@@ -85,6 +86,7 @@ async fn postgres_is_encrypted_by_default_and_falls_back_like_libpq() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn pgsslmode_applies_as_in_psql() -> Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());
@@ -114,6 +116,7 @@ async fn pgsslmode_applies_as_in_psql() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn url_parameters_and_passwords_apply_as_in_psql() -> Result<()> {
     let Some((server, url)) = postgres::start(&[]).await? else { return Ok(()) };
     server.query("ALTER ROLE unum PASSWORD 'a:b'; ALTER ROLE unum SET default_transaction_read_only = on")?;
@@ -150,6 +153,7 @@ async fn url_parameters_and_passwords_apply_as_in_psql() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mysql_is_encrypted_by_default() -> Result<()> {
     let Some((server, url)) = mysql::start(Kind::Mysql, &[]).await? else { return Ok(()) };
     server.query("SET GLOBAL require_secure_transport = ON")?;
@@ -162,6 +166,7 @@ async fn mysql_is_encrypted_by_default() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mariadb_is_encrypted_once_it_offers_usable_tls() -> Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());

@@ -13,12 +13,13 @@ use super::{Monitor, mysql, node, postgres};
 const IS_COUNTED: &str = "(UPPER(digest_text) LIKE '%BIT_LENGTH%' OR digest_text = 'BITCOUNT')";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn a_redis_failover_behind_a_proxy_invents_no_load() -> anyhow::Result<()> {
     fail_over(Kind::Redis).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: starts six SQL servers"]
+#[ignore = "area tier"]
 async fn a_failover_invents_no_load_on_any_sql_server() -> anyhow::Result<()> {
     for kind in [Kind::Postgres, Kind::Mysql, Kind::Mariadb] {
         fail_over(kind).await.map_err(|error| error.context(format!("{kind:?}")))?;

@@ -11,7 +11,7 @@ use super::{Monitor, node};
 
 /// The agent logs in as the administrator, so no server can tell its statements from others by their user.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn report_console_and_guard_see_no_application_on_idle_servers() -> anyhow::Result<()> {
     let (Some(redis), Some(postgres), Some(mysql)) = tokio::try_join!(
         Database::start_current(Kind::Redis, &[]),

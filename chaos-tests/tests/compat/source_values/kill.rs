@@ -249,26 +249,31 @@ fn has_connected(process: u32) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mysql_kill_ends_only_the_published_session() -> anyhow::Result<()> {
     kills_only_the_published_session(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mariadb_kill_ends_only_the_published_session() -> anyhow::Result<()> {
     kills_only_the_published_session(Kind::Mariadb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn postgres_kill_ends_only_the_published_session() -> anyhow::Result<()> {
     kills_only_the_published_session(Kind::Postgres).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn redis_kill_ends_only_the_published_session() -> anyhow::Result<()> {
     kills_only_the_published_session(Kind::Redis).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn kill_request_runs_at_most_once_and_never_after_it_expires() -> anyhow::Result<()> {
     let Some(server) = Server::start(Kind::Mariadb).await? else { return Ok(()) };
     server.database.query(server.grant())?;
@@ -314,6 +319,7 @@ async fn application(client: &Client) -> anyhow::Result<Publisher> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn kill_works_and_reports_its_outcome_over_every_client_protocol() -> anyhow::Result<()> {
     if !is_installed("curl") {
         skip("curl is not installed");
@@ -358,6 +364,7 @@ async fn kill_works_and_reports_its_outcome_over_every_client_protocol() -> anyh
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn kill_requires_a_privilege_and_is_audited() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let client = |who: &str| {
@@ -384,6 +391,7 @@ async fn kill_requires_a_privilege_and_is_audited() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn kill_at_feature_level_1_tells_the_user_to_finalize_the_upgrade() -> anyhow::Result<()> {
     let mut fixture = Fixture::open("99fde63", "plain")?;
     fixture.cluster.start_all().await?;

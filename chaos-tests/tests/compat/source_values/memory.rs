@@ -74,6 +74,7 @@ async fn most_grown(monitor: &Monitor, from: u64) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn go_heap_is_published_and_bad_profiles_block_no_other_table() -> Result<()> {
     if skip_unless(&["go", "version"]) {
         return Ok(());
@@ -123,7 +124,7 @@ fn top_ten(profile: &Path) -> Result<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: needs etcd, and waits for the agent's next read"]
+#[ignore = "area tier"]
 async fn etcd_heap_matches_go_tool_pprof_and_outlasts_the_process() -> Result<()> {
     if skip_unless(&["go", "version"]) || skip_unless(&["etcd", "--version"]) {
         return Ok(());
@@ -166,7 +167,7 @@ async fn etcd_heap_matches_go_tool_pprof_and_outlasts_the_process() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: waits for the agent's next read"]
+#[ignore = "area tier"]
 async fn user_variables_rank_first_by_growth_on_mysql_and_mariadb() -> Result<()> {
     for kind in [Kind::Mysql, Kind::Mariadb] {
         let Some((server, url)) = mysql::start(kind, &[]).await? else { return Ok(()) };

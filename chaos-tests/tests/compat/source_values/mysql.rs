@@ -20,11 +20,13 @@ pub(super) async fn start(kind: Kind, more: &[&str]) -> anyhow::Result<Option<(D
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn published_activity_matches_the_mysql_server() -> anyhow::Result<()> {
     activity(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn published_activity_matches_the_mariadb_server() -> anyhow::Result<()> {
     activity(Kind::Mariadb).await
 }
@@ -100,6 +102,7 @@ async fn activity(kind: Kind) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn source_honors_tls_modes_and_reports_replication_without_performance_schema() -> anyhow::Result<()> {
     let more = ["--performance-schema=OFF", "--gtid-mode=ON", "--enforce-gtid-consistency"];
     let Some((server, url)) = start(Kind::Mysql, &more).await? else { return Ok(()) };
@@ -150,6 +153,7 @@ async fn source_honors_tls_modes_and_reports_replication_without_performance_sch
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn a_header_line_inside_a_literal_does_not_start_a_slow_query() -> anyhow::Result<()> {
     let Some((server, url)) = start(Kind::Mariadb, &["--log-output=FILE"]).await? else { return Ok(()) };
     server.query("SELECT SLEEP(0.6), 'a\n# Time: noon\nAnnabel'; SELECT SLEEP(0.6) AS later")?;
@@ -160,6 +164,7 @@ async fn a_header_line_inside_a_literal_does_not_start_a_slow_query() -> anyhow:
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn slow_query_without_a_host_name_reports_the_client_address() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
     server.query("CREATE USER root@'127.0.0.1'")?;

@@ -20,12 +20,13 @@ const OPTIONS: [&str; 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn mysql_errors_deadlocks_and_plans_are_published() -> anyhow::Result<()> {
     evidence(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mariadb_errors_deadlocks_and_plans_are_published() -> anyhow::Result<()> {
     evidence(Kind::Mariadb).await
 }

@@ -65,7 +65,7 @@ fn assert_contains(report: &str, parts: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn mysql_source_keeps_publishing_when_queries_fail_or_a_managed_service_restricts_access() -> anyhow::Result<()> {
     let Some((server, _)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
     named_grants_are_sufficient(&server)?;
@@ -169,6 +169,7 @@ async fn imitated_services(server: &Database, monitor: &mut Monitor) -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mariadb_source_works_with_the_suggested_grants_and_persists_settings_in_option_files() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(Kind::Mariadb, &[]).await? else { return Ok(()) };
     named_grants_are_sufficient(&server)?;
@@ -220,6 +221,7 @@ async fn mariadb_source_works_with_the_suggested_grants_and_persists_settings_in
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mysql_settings_survive_a_restart_despite_option_files_and_the_command_line() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(Kind::Mysql, &[]).await? else { return Ok(()) };
     let [own, later] = ["my.cnf", "later.cnf"].map(|name| server.path(name));

@@ -7,12 +7,13 @@ use super::mysql::start;
 use super::{Monitor, OF_ONE_SESSION, node};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn published_workload_statistics_match_the_mysql_server() -> anyhow::Result<()> {
     workload(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn published_workload_statistics_match_the_mariadb_server() -> anyhow::Result<()> {
     workload(Kind::Mariadb).await
 }

@@ -24,6 +24,7 @@ pub(super) async fn stop(server: &Database, signal: &str) -> anyhow::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn published_activity_matches_the_postgres_server() -> anyhow::Result<()> {
     let Some((server, url)) = start(&["-c", "max_prepared_transactions=5"]).await? else { return Ok(()) };
     server.query("CREATE DATABASE app ENCODING 'LATIN1' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0")?;
@@ -73,6 +74,7 @@ async fn published_activity_matches_the_postgres_server() -> anyhow::Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn replication_slots_are_published_and_standby_lag_excludes_idle_time() -> anyhow::Result<()> {
     let Some((server, url)) = start(&[]).await? else { return Ok(()) };
     let standby = server.replica().await?;
@@ -111,6 +113,7 @@ async fn replication_slots_are_published_and_standby_lag_excludes_idle_time() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn lock_chains_lead_through_a_waiting_alter_to_the_holder() -> anyhow::Result<()> {
     let Some((server, url)) = start(&["-c", "autovacuum=off"]).await? else { return Ok(()) };
     server.query("CREATE TABLE t (n INT); INSERT INTO t VALUES (1)")?;
@@ -143,6 +146,7 @@ async fn lock_chains_lead_through_a_waiting_alter_to_the_holder() -> anyhow::Res
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn tls_modes_match_psql() -> anyhow::Result<()> {
     if skip_unless(&["openssl", "version"]) {
         return Ok(());
@@ -174,6 +178,7 @@ async fn tls_modes_match_psql() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn source_works_with_a_low_row_limit_and_an_old_pg_stat_statements_version() -> anyhow::Result<()> {
     let Some((server, url)) = start(&[]).await? else { return Ok(()) };
     server.query(

@@ -4,6 +4,7 @@ use super::postgres::start;
 use super::{Monitor, node};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn compatibility_key_restores_the_table_sizes_and_sequences_of_0_2() -> anyhow::Result<()> {
     let Some((server, url)) = start(&["--max_prepared_transactions=1"]).await? else { return Ok(()) };
     server.query(
@@ -26,6 +27,7 @@ async fn compatibility_key_restores_the_table_sizes_and_sequences_of_0_2() -> an
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn search_path_key_enables_shadowing_views_and_unqualified_object_names() -> anyhow::Result<()> {
     let Some((server, url)) = start(&["--max_prepared_transactions=1"]).await? else { return Ok(()) };
     server.query(

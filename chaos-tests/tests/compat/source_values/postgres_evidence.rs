@@ -28,6 +28,7 @@ async fn expect_in_all(monitor: &mut Monitor, sql: &str, expected: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn all_log_formats_publish_the_same_diagnostics_with_literals_redacted() -> anyhow::Result<()> {
     let Some((server, url)) = start(&LOGGING).await? else { return Ok(()) };
     let has_json = server.query("SHOW server_version_num")?.parse::<u32>()? >= 150_000;
@@ -129,6 +130,7 @@ async fn deadlock(server: &Database, monitor: &mut Monitor) -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn failover_shows_in_topology_and_events() -> anyhow::Result<()> {
     let Some((mut server, url)) = start(&[]).await? else { return Ok(()) };
     server.query("CREATE UNLOGGED TABLE u (id SERIAL PRIMARY KEY); GRANT SELECT ON u_id_seq TO unum")?;
@@ -177,6 +179,7 @@ async fn standby_holds_back_vacuum(primary: &Database, standby: &Database, monit
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn log_is_followed_to_a_new_file_unless_the_source_is_not_local() -> anyhow::Result<()> {
     let Some((server, url)) = start(&["--logging_collector=on", "--log_destination=csvlog"]).await? else {
         return Ok(());
@@ -202,6 +205,7 @@ async fn log_is_followed_to_a_new_file_unless_the_source_is_not_local() -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn log_is_read_by_the_servers_settings_across_copytruncate_and_a_restart_of_the_agent() -> anyhow::Result<()> {
     let settings = [
         "--logging_collector=on",

@@ -30,6 +30,7 @@ async fn findings_query(monitor: &Monitor, rule: &str) -> anyhow::Result<String>
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn source_stays_healthy_under_simulated_aurora_and_cloud_sql_restrictions() -> anyhow::Result<()> {
     let Some((server, _)) = start(&["--allow_system_table_mods=on", "--autovacuum=off"]).await? else { return Ok(()) };
     for database in ["rdsadmin", "cloudsqladmin", "tenant_1", "closed"] {
@@ -90,6 +91,7 @@ async fn source_stays_healthy_under_simulated_aurora_and_cloud_sql_restrictions(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn slow_locked_or_forbidden_objects_do_not_block_the_rows_of_other_objects() -> anyhow::Result<()> {
     let more = ["--allow_system_table_mods=on", "--max_prepared_transactions=1"];
     let Some((server, url)) = start(&more).await? else { return Ok(()) };
@@ -139,6 +141,7 @@ async fn slow_locked_or_forbidden_objects_do_not_block_the_rows_of_other_objects
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn source_works_through_pgbouncer_in_transaction_mode() -> anyhow::Result<()> {
     if skip_unless(&[PGBOUNCER, "--version"]) {
         return Ok(());
@@ -194,6 +197,7 @@ async fn source_works_through_pgbouncer_in_transaction_mode() -> anyhow::Result<
 
 /// Calls the source directly, because the agent reads table sizes only once a minute.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn each_reading_continues_with_the_database_at_which_the_last_one_stopped() -> anyhow::Result<()> {
     const FIRST_READING: usize = 12;
     let Some((server, url)) = start(&["--log_connections=on"]).await? else { return Ok(()) };

@@ -7,6 +7,7 @@ use super::postgres::start;
 use super::{Monitor, OF_ONE_SESSION, node};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn published_workload_statistics_match_the_postgres_server() -> anyhow::Result<()> {
     let more = [
         "-c",
@@ -114,6 +115,7 @@ async fn published_workload_statistics_match_the_postgres_server() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn statement_texts_cause_no_temporary_files_and_an_unreadable_one_costs_no_counters() -> anyhow::Result<()> {
     let more = ["-c", "pg_stat_statements.track=all", "-c", "work_mem=64kB", "-c", "log_temp_files=0"];
     let Some((server, url)) = start(&more).await? else { return Ok(()) };
@@ -144,6 +146,7 @@ async fn statement_texts_cause_no_temporary_files_and_an_unreadable_one_costs_no
 
 /// A replica of version 0.1.0 would reject `statements_summary` with the added columns.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn newer_columns_are_published_only_from_feature_level_2() -> anyhow::Result<()> {
     let Some((_server, url)) = start(&[]).await? else { return Ok(()) };
     let mut fixture = Fixture::open("99fde63", "plain")?;

@@ -10,6 +10,7 @@ use unum_chaos_tests::harness::host;
 use super::{Monitor, check, node};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "gate tier"]
 async fn published_values_match_redis_and_rows_of_a_dead_replica_become_stale() -> anyhow::Result<()> {
     let Some(server) = Database::start_current(Kind::Redis, &["--repl-diskless-sync-delay", "0"]).await? else {
         return Ok(());
@@ -53,6 +54,7 @@ async fn published_values_match_redis_and_rows_of_a_dead_replica_become_stale() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn latencies_are_published_in_seconds_and_keyspace_statistics_as_numbers() -> anyhow::Result<()> {
     let more = ["--enable-debug-command", "yes", "--latency-monitor-threshold", "150"];
     let Some(server) = Database::start_current(Kind::Redis, &more).await? else { return Ok(()) };
@@ -96,6 +98,7 @@ async fn latencies_are_published_in_seconds_and_keyspace_statistics_as_numbers()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn lost_cluster_slot_is_published_and_many_clients_are_listed_in_part() -> anyhow::Result<()> {
     if let Some(why) = host::too_few_files(2_000) {
         host::skip(&why);
@@ -147,6 +150,7 @@ async fn lost_cluster_slot_is_published_and_many_clients_are_listed_in_part() ->
 }
 
 #[test]
+#[ignore = "area tier"]
 fn an_array_in_the_settings_is_skipped() -> anyhow::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let url = format!("redis://{}", listener.local_addr()?);

@@ -8,6 +8,7 @@ use super::{Monitor, node};
 const MARKER: &str = "zq7marker";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn failover_between_two_samples_is_recorded_without_leaking_user_data() -> anyhow::Result<()> {
     let options = [
         "--logfile",

@@ -6,12 +6,13 @@ use unum_chaos_tests::harness::databases::Kind;
 use super::{Monitor, mysql, node, postgres};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn mysql_globals_and_init_connect_are_overridden() -> anyhow::Result<()> {
     globals_and_init_connect(Kind::Mysql, "ANSI,NO_BACKSLASH_ESCAPES,PAD_CHAR_TO_FULL_LENGTH").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mariadb_globals_and_init_connect_are_overridden() -> anyhow::Result<()> {
     globals_and_init_connect(Kind::Mariadb, "ORACLE,NO_BACKSLASH_ESCAPES,EMPTY_STRING_IS_NULL").await
 }
@@ -69,6 +70,7 @@ async fn globals_and_init_connect(kind: Kind, sql_mode: &str) -> anyhow::Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn postgres_role_and_database_settings_are_overridden() -> anyhow::Result<()> {
     let Some((server, url)) = postgres::start(&["-c", "max_prepared_transactions=1"]).await? else { return Ok(()) };
     // Before PostgreSQL 15, only a superuser can run ALTER SYSTEM.

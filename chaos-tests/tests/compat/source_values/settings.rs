@@ -69,6 +69,7 @@ const REDIS: &[Case] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mariadb_10_settings_are_validated_and_applied() -> anyhow::Result<()> {
     let Some(mut subject) = Subject::start(Kind::Mariadb, true, MYSQL).await? else { return Ok(()) };
     subject.spellings().await?;
@@ -91,6 +92,7 @@ async fn mariadb_10_settings_are_validated_and_applied() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn mysql_8_settings_are_validated_and_applied() -> anyhow::Result<()> {
     let Some(mut subject) = Subject::start(Kind::Mysql, true, MYSQL).await? else { return Ok(()) };
     subject.sets("thread_handling = 'no-threads'", "needs restart", "no working mysqld").await?;
@@ -121,12 +123,13 @@ async fn mysql_8_settings_are_validated_and_applied() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: CI tests the current version"]
+#[ignore = "area tier"]
 async fn postgres_15_settings_are_validated_and_applied() -> anyhow::Result<()> {
     postgres(false).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn postgres_current_version_settings_are_validated_and_applied() -> anyhow::Result<()> {
     postgres(true).await
 }
@@ -169,12 +172,13 @@ async fn postgres(is_current: bool) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: CI tests the current version"]
+#[ignore = "area tier"]
 async fn redis_7_settings_are_validated_and_applied() -> anyhow::Result<()> {
     redis(false).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn redis_current_version_settings_are_validated_and_applied() -> anyhow::Result<()> {
     redis(true).await
 }

@@ -86,6 +86,7 @@ fn assert_has_rows(report: &Json, id: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn one_address_discovers_the_cluster_and_survives_the_loss_of_its_server() -> anyhow::Result<()> {
     let Some(pair) = Pair::start().await? else { return Ok(()) };
     let monitor = pair.monitor("").await?;
@@ -139,6 +140,7 @@ async fn one_address_discovers_the_cluster_and_survives_the_loss_of_its_server()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn rules_and_the_report_name_a_lock_holder_on_another_server() -> anyhow::Result<()> {
     let Some(pair) = Pair::start().await? else { return Ok(()) };
     let (a, b, [on_a, on_b]) = (&pair.a, &pair.b, [&pair.a, &pair.b].map(node_id));
@@ -192,6 +194,7 @@ async fn rules_and_the_report_name_a_lock_holder_on_another_server() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn sessions_can_be_listed_and_killed_while_the_storage_hangs() -> anyhow::Result<()> {
     let Some(pair) = Pair::start().await? else { return Ok(()) };
     let monitor = pair.monitor("allow_kill = true\ntimeout = '6s'").await?;
@@ -231,6 +234,7 @@ async fn sessions_can_be_listed_and_killed_while_the_storage_hangs() -> anyhow::
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn auto_increment_headroom_is_unknown_until_the_monitored_server_inserts() -> anyhow::Result<()> {
     let Some(pair) = Pair::start().await? else { return Ok(()) };
     let Pair { a, b, .. } = &pair;
@@ -247,7 +251,7 @@ async fn auto_increment_headroom_is_unknown_until_the_monitored_server_inserts()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn report_links_a_slower_statement_to_its_new_plan_and_the_dropped_index() -> anyhow::Result<()> {
     let Some(pair) = Pair::start().await? else { return Ok(()) };
     let server = &pair.a;

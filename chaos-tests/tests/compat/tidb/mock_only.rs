@@ -9,6 +9,7 @@ use super::{Monitor, sql_source};
 const SLOW_LOG: &str = include_str!("../../../../client/tests/outputs/tidb-slow.log");
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
     server.run("LOAD cluster/show-global-status;; LOAD jobs/analyze").await?;
@@ -86,6 +87,7 @@ async fn recorded_tidb_responses_are_published_in_tidb_compatible_tables() -> an
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn statement_totals_include_evicted_statements_and_cpu_time() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
     server.run("DELETE FROM STATEMENTS_SUMMARY_HISTORY;; LOAD eviction/1").await?;
@@ -108,6 +110,7 @@ async fn statement_totals_include_evicted_statements_and_cpu_time() -> anyhow::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn many_tables_are_read_in_turns_and_reported_as_partial_until_then() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
     server
@@ -132,6 +135,7 @@ async fn many_tables_are_read_in_turns_and_reported_as_partial_until_then() -> a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn truncated_table_list_is_reported_and_yields_no_database_sizes() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
     server
@@ -149,6 +153,7 @@ async fn truncated_table_list_is_reported_and_yields_no_database_sizes() -> anyh
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn known_auto_increment_headroom_is_kept_when_the_server_forgets_it() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
     let monitor = Monitor::of(&server, "").await?;
@@ -159,6 +164,7 @@ async fn known_auto_increment_headroom_is_kept_when_the_server_forgets_it() -> a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn slow_log_that_appears_later_is_read_as_a_file() -> anyhow::Result<()> {
     let Some(server) = Server::mock().await? else { return Ok(()) };
     server.run("DELETE FROM SLOW_QUERY").await?;
@@ -170,6 +176,7 @@ async fn slow_log_that_appears_later_is_read_as_a_file() -> anyhow::Result<()> {
 
 /// The file and the table were recorded from the same server. The mock shifts the table's times.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn local_slow_log_is_preferred_and_gives_the_rows_of_the_slow_query_table() -> anyhow::Result<()> {
     let (Some(a), Some(b)) = tokio::try_join!(Server::mock(), Server::mock())? else { return Ok(()) };
     a.run("LOAD statements/slow-log-rows").await?;

@@ -10,7 +10,7 @@ use super::count;
 const ROLES: &str = "SELECT 1 FROM cluster_audit_log WHERE statement LIKE 'CREATE ROLE%' AND outcome = 'done'";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn audit_entries_commit_with_their_change_and_survive_the_loss_of_the_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (client, removed) = (cluster.client(1)?, cluster.client(3)?);

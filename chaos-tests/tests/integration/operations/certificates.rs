@@ -18,7 +18,7 @@ fn client(cluster: &Cluster, certificates: Certificates) -> anyhow::Result<Clien
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs faketime"]
+#[ignore = "area tier"]
 async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews() -> anyhow::Result<()> {
     if let Some(why) = Setup::clocks_unavailable() {
         skip(&why);
@@ -58,7 +58,7 @@ async fn expiry_closes_connections_and_fails_readiness_until_the_replica_renews(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs faketime"]
+#[ignore = "area tier"]
 async fn client_exits_with_4_if_its_certificate_is_expired_or_not_yet_valid() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let (unum, certs) = (binary("unum")?.display().to_string(), authority.dir_of("user/root").display().to_string());
@@ -113,7 +113,7 @@ async fn certificate_of_a_dropped_user_does_not_authenticate_a_new_user_with_the
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs curl"]
+#[ignore = "area tier"]
 async fn password_user_can_read_status_and_take_a_backup_without_quorum() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let root = cluster.client(1)?;
@@ -145,7 +145,7 @@ async fn password_user_can_read_status_and_take_a_backup_without_quorum() -> any
 
 /// Follows docs/SECURITY.md. Restarts force new handshakes at every step.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn the_ca_is_rotated_one_replica_at_a_time() -> anyhow::Result<()> {
     let (mut cluster, authority) = Cluster::start_secured(3).await?;
     let [old, new] = ["authority", "new"].map(|name| cluster.dir().join(name).display().to_string());

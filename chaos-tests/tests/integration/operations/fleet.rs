@@ -9,7 +9,7 @@ use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
 use super::count;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn one_client_carries_2000_publishers_with_subscriptions() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
@@ -68,7 +68,7 @@ async fn a_new_member_inherits_only_cluster_wide_settings() -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn an_agent_survives_signals_and_the_replacement_of_its_only_endpoint() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let args = format!("agent --node-type=test --id=a --endpoints={}", cluster.member(1).addr);

@@ -11,7 +11,7 @@ use unum_chaos_tests::harness::manual::{Page, Shell, files, read, root};
 use super::http::{key, table};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs curl and jq"]
+#[ignore = "area tier"]
 async fn protocol_walk_through_prints_what_the_manual_shows() -> Result<()> {
     if let Some(why) = missing(false, &["bash", "curl", "jq"]) {
         skip(&why);
@@ -66,7 +66,7 @@ async fn prints(stream: &Process, text: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs curl, and waits for a heartbeat"]
+#[ignore = "area tier"]
 async fn https_publisher_acts_only_as_its_node_receives_secrets_and_is_cut_off_by_revocation() -> Result<()> {
     const SECRET: &str = "correct horse battery staple";
     if let Some(why) = missing(false, &["curl"]) {

@@ -141,7 +141,7 @@ async fn preview_shows_the_facts_and_a_rollback_restores_the_record_once_the_dat
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn unconfirmed_value_survives_a_restart_and_is_reverted_during_an_outage() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;

@@ -99,7 +99,7 @@ async fn column_limit_counts_all_tables_of_a_push() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn catalog_removals_succeed_and_are_audited() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(3, "[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client_of_all()?.with_user("alice");

@@ -56,7 +56,7 @@ async fn publisher_waits_for_a_slow_handshake_that_a_query_abandons() -> anyhow:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs a high limit on open files"]
+#[ignore = "area tier"]
 async fn idle_connections_do_not_lock_out_clients() -> anyhow::Result<()> {
     const SILENT: usize = 1_100;
     if let Some(why) = too_few_files(FILES) {
@@ -86,7 +86,7 @@ async fn idle_connections_do_not_lock_out_clients() -> anyhow::Result<()> {
 
 /// Also fills the peer port, which agents do not use.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs a high limit on open files"]
+#[ignore = "area tier"]
 async fn election_succeeds_with_all_connection_slots_in_use() -> anyhow::Result<()> {
     const OF_EACH: usize = 80;
     if let Some(why) = too_few_files(FILES) {
@@ -142,7 +142,7 @@ async fn connect_agents(limit: &str, agents: usize) -> anyhow::Result<(i64, Opti
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes several minutes"]
+#[ignore = "area tier"]
 async fn more_agents_than_the_open_file_limit_can_push() -> anyhow::Result<()> {
     const AGENTS: usize = 5_000;
     if let Some(why) = too_few_files(3 * AGENTS as u64) {
@@ -157,7 +157,7 @@ async fn more_agents_than_the_open_file_limit_can_push() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn incomplete_requests_time_out() -> anyhow::Result<()> {
     let (cluster, mut secured) =
         (Cluster::start(1).await?, Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?);

@@ -56,7 +56,7 @@ async fn nodes_that_connect_at_once_with_mtls_all_push() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: waits for a TTL"]
+#[ignore = "area tier"]
 async fn first_result_after_an_outage_warns_about_rows_older_than_their_ttl() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let mut node = NodeDescription::new(NodeKey::parse("test", "a")?);

@@ -129,7 +129,7 @@ async fn crashing_query_is_not_retried_on_every_replica() -> anyhow::Result<()> 
 
 /// These DataFusion operators allocate gigabytes within seconds without reserving the memory.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: needs gigabytes of memory if it fails"]
+#[ignore = "area tier"]
 async fn concurrent_queries_stay_within_the_memory_limit() -> anyhow::Result<()> {
     const BYTES_MAX: f64 = 2.0 * 1024.0 * 1024.0 * 1024.0;
     let cluster = Cluster::start_with(1, "[sql]\nqueries_memory_bytes_max = 536870912\n").await?;

@@ -29,7 +29,7 @@ async fn wait_for_free_threads(cluster: &Cluster) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn single_statement_stays_within_its_memory_limit() -> anyhow::Result<()> {
     const BYTES_MAX: f64 = 2.0 * 1024.0 * 1024.0 * 1024.0;
     let cluster = with_numbers(60_000).await?;

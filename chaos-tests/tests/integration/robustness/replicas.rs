@@ -28,7 +28,7 @@ async fn verify_healthy(cluster: &mut Cluster, value: i64) -> anyhow::Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn impossible_terms_are_rejected_and_not_persisted() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
@@ -62,7 +62,7 @@ async fn impossible_terms_are_rejected_and_not_persisted() -> anyhow::Result<()>
 
 /// The forger raises its term gradually, like a legitimately elected member.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn forged_leader_cannot_displace_a_healthy_one() -> anyhow::Result<()> {
     const LIES_FOR: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::start(3).await?;
@@ -102,7 +102,7 @@ async fn forged_leader_cannot_displace_a_healthy_one() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn forged_status_reports_from_one_peer_do_not_stop_any_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
@@ -174,7 +174,7 @@ fn push_of(node: &str, values: &[i64]) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn invalid_commands_have_no_effect_and_cause_no_crash_loop() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
@@ -200,7 +200,7 @@ async fn invalid_commands_have_no_effect_and_cause_no_crash_loop() -> anyhow::Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn forged_appends_cannot_overwrite_committed_entries() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let member = Member::join(&mut cluster, false).await?;
@@ -233,7 +233,7 @@ async fn forged_appends_cannot_overwrite_committed_entries() -> anyhow::Result<(
 
 /// Sends random forged messages while the leader is killed.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn cluster_survives_forged_messages_during_failover() -> anyhow::Result<()> {
     const LIES_FOR: Duration = Duration::from_secs(3);
     let mut cluster = Cluster::start(4).await?;

@@ -96,7 +96,7 @@ fn expired(authority: &Authority) -> anyhow::Result<Option<Certificates>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs faketime"]
+#[ignore = "gate tier"]
 async fn missing_foreign_and_expired_credentials_are_denied() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;

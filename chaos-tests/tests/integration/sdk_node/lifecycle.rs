@@ -103,7 +103,7 @@ async fn node_registers_again_after_its_removal_and_with_a_new_cluster() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: the SDK guide's test has one leader kill"]
+#[ignore = "area tier"]
 async fn reads_never_go_back_and_settings_arrive_through_three_leader_kills() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (counter, level) = (Arc::new(AtomicU64::new(0)), Setting::new(0_u64));

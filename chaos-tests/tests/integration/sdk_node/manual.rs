@@ -40,7 +40,7 @@ fn code_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "gate tier"]
 fn sdk_guide_runs_as_written() -> Result<()> {
     if let Some(why) = missing(false, &["bash", "python3"]) {
         skip(&why);

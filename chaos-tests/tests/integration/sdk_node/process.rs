@@ -32,7 +32,7 @@ async fn pushed_epoch(client: &Client, after: u64) -> Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn restart_after_a_crash_resumes_by_itself_and_a_live_node_is_never_displaced() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
@@ -67,7 +67,7 @@ async fn frozen_cluster_and_hung_provider_do_not_delay_the_exit() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn outage_logs_one_line_when_it_starts_and_one_when_it_ends() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let (client, program) = (cluster.client(1)?, spawn(&cluster, "program.log")?);

@@ -45,7 +45,7 @@ async fn denied_node_reports_it_and_resumes_after_a_grant() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn certificate_of_another_ca_is_named_as_the_cause_without_flags() -> Result<()> {
     let (cluster, _) = Cluster::start_secured(1).await?;
     let other = Authority::make(&cluster.dir().join("other"))?;

@@ -63,7 +63,7 @@ async fn setting_is_applied_rejected_rolled_back_restored_after_a_restart_and_re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 async fn hung_callback_fails_only_its_change_until_it_returns() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;

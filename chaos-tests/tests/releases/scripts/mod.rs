@@ -23,13 +23,13 @@ async fn scripts_written_for_earlier_releases_still_produce_their_recorded_resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: a report on every table is slow in a debug build"]
+#[ignore = "area tier"]
 async fn full_report_still_has_every_field_of_earlier_releases() -> anyhow::Result<()> {
     replay("scripts-report.txt").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow tier: needs Python"]
+#[ignore = "gate tier"]
 async fn python_programs_written_for_earlier_releases_still_produce_their_recorded_results() -> anyhow::Result<()> {
     replay("scripts-python.txt").await
 }

@@ -121,7 +121,7 @@ fn logs_of_earlier_releases_replay_to_their_recorded_state_hashes() {
 }
 
 #[test]
-#[ignore = "slow tier: replays 100,000 nodes and 10,000,000 rows"]
+#[ignore = "area tier"]
 fn logs_of_earlier_releases_that_hit_size_limits_replay_to_their_recorded_state_hashes() {
     let workloads = [
         pushes::LARGE_WORKLOADS,

@@ -312,7 +312,7 @@ fn number_of_findings_is_limited_and_overflow_is_reported() {
 }
 
 #[test]
-#[ignore = "slow tier"]
+#[ignore = "area tier"]
 fn a_noisy_rule_displaces_no_finding_of_another_rule() {
     let mut catalog = Catalog::with_rule(0).at_level_3();
     assert_eq!(catalog.run("x.."), "ffr");

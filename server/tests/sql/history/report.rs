@@ -178,7 +178,7 @@ fn project(rows: &Json, pointers: &[&str]) -> Json {
 }
 
 #[tokio::test]
-#[ignore = "by command: too long for CI"]
+#[ignore = "area tier"]
 async fn long_range_report_finds_short_incidents_with_and_without_precomputed_totals() {
     let mut replica = Replica::new();
     for minute in 0..=MINUTES {

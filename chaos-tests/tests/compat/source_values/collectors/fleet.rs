@@ -13,7 +13,7 @@ const STATES: &str = "SELECT node_id, state FROM inspection.collector_nodes ORDE
 const ROWS: &str = "SELECT node_id, n, status FROM cluster_c ORDER BY 1";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: waits for several intervals on three pairs of servers"]
+#[ignore = "area tier"]
 async fn collector_follows_a_leader_kill_a_restart_a_new_node_and_a_promotion() -> Result<()> {
     for (kind, flags, promotion) in [
         (Kind::Postgres, &[][..], "SELECT pg_promote()"),
@@ -55,6 +55,7 @@ async fn collector_follows_a_leader_kill_a_restart_a_new_node_and_a_promotion() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn node_without_a_result_is_reported_and_resolves_no_finding() -> Result<()> {
     let Some(database) = server(Kind::Postgres, &[]).await? else { return Ok(()) };
     database.query("CREATE ROLE stranger LOGIN")?;
@@ -85,6 +86,7 @@ async fn node_without_a_result_is_reported_and_resolves_no_finding() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn reader_sees_no_result_now_or_in_history() -> Result<()> {
     let Some(database) = server(Kind::Postgres, &[]).await? else { return Ok(()) };
     let (cluster, authority) = Cluster::start_secured(1).await?;

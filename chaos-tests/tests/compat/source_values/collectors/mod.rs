@@ -60,17 +60,19 @@ async fn check(kind: Kind, has_views: bool) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn collectors_are_exact_and_harmless_on_postgres() -> Result<()> {
     check(Kind::Postgres, false).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn collectors_are_exact_and_harmless_on_mariadb() -> Result<()> {
     check(Kind::Mariadb, false).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: CI omits MySQL and the system views"]
+#[ignore = "area tier"]
 async fn collectors_read_the_system_views_of_each_engine() -> Result<()> {
     for kind in [Kind::Postgres, Kind::Mariadb, Kind::Mysql] {
         check(kind, true).await?;

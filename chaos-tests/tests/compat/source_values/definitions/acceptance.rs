@@ -106,25 +106,25 @@ async fn only_ddl_gives_events_and_drift(kind: Kind) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes minutes"]
+#[ignore = "area tier"]
 async fn only_ddl_gives_events_and_drift_on_postgres() -> Result<()> {
     only_ddl_gives_events_and_drift(Kind::Postgres).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes minutes"]
+#[ignore = "area tier"]
 async fn only_ddl_gives_events_and_drift_on_mariadb() -> Result<()> {
     only_ddl_gives_events_and_drift(Kind::Mariadb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes minutes"]
+#[ignore = "area tier"]
 async fn only_ddl_gives_events_and_drift_on_mysql() -> Result<()> {
     only_ddl_gives_events_and_drift(Kind::Mysql).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: starts two SQL servers"]
+#[ignore = "area tier"]
 async fn drift_names_an_index_that_a_replica_lost_before_its_agent_started() -> Result<()> {
     let Some(primary) = Server::start(Kind::Mariadb, &["--log-bin", "--server-id=1"]).await? else { return Ok(()) };
     primary.create_tables().await?;
@@ -150,7 +150,7 @@ async fn sample(monitor: &Monitor) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: takes minutes"]
+#[ignore = "area tier"]
 async fn statement_of_the_report_restores_the_fingerprint() -> Result<()> {
     let Some(server) = Server::start(Kind::Mariadb, &[]).await? else { return Ok(()) };
     server.create_tables().await?;
@@ -191,7 +191,7 @@ fn cpu_s(server: &Server) -> Result<f64> {
 /// Measures an hour of definitions: one full read and 59 probes. That excludes the scans of `table_sizes`, which are
 /// MySQL's probes, but run anyway.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: a benchmark"]
+#[ignore = "area tier"]
 async fn unchanged_tables_cost_under_three_thousandths_of_a_core() -> Result<()> {
     for kind in [Kind::Postgres, Kind::Mariadb, Kind::Mysql] {
         let Some(mut server) = Server::start(kind, &[]).await? else { return Ok(()) };

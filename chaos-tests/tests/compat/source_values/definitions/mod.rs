@@ -203,13 +203,14 @@ async fn follow_changes(kind: Kind) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn definitions_follow_ddl_on_postgres_and_mariadb() -> Result<()> {
     follow_changes(Kind::Postgres).await?;
     follow_changes(Kind::Mariadb).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "by command: CI tests MariaDB"]
+#[ignore = "area tier"]
 async fn definitions_follow_ddl_on_mysql() -> Result<()> {
     follow_changes(Kind::Mysql).await
 }

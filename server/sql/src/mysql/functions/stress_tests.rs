@@ -86,7 +86,7 @@ fn argument(value: &Value<'static>) -> Argument {
 }
 
 #[test]
-#[ignore = "by command: takes several minutes"]
+#[ignore = "area tier"]
 fn every_function_returns_soon_after_its_deadline() {
     let variable = |name: &str, default: u64| std::env::var(name).map_or(default, |set| set.parse().unwrap());
     let mut random = SmallRng::seed_from_u64(variable("UNUM_SEED", 1));
