@@ -1,11 +1,10 @@
 //! Module paths of earlier releases.
 
+pub mod catalog;
+pub mod consensus;
 mod methods;
-
-pub use unum_catalog as catalog;
-pub use unum_raft as consensus;
-pub use unum_sql as sql;
-pub use unum_storage as storage;
+pub mod sql;
+pub mod storage;
 
 pub use crate::bootstrap::restore;
 pub use crate::replica as node;
