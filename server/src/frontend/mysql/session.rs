@@ -150,9 +150,11 @@ impl<'a> Session<'a> {
             self.wire.begin();
             let silent = tokio::time::sleep(self.wait_timeout());
             let packet = tokio::select! {
-                packet = self.wire.read() => packet,
+                // A command that arrives after KILL has returned must not run.
+                biased;
                 () = self.connection.killed() => return self.end(&Failure::killed()).await,
                 () = stop.cancelled() => return self.end(&Failure::stopping()).await,
+                packet = self.wire.read() => packet,
                 () = silent => return Ok(()),
             };
             let packet = match packet {
