@@ -45,28 +45,40 @@ export function FilterInput({ label, value, onChange }: InputProps) {
   );
 }
 
-/** Selects `type` or `type/id`. `none` is the label of the empty selection. */
-export function NodeSelect({ label, none, value, onChange }: InputProps & { none: string }) {
+interface NodeSelectProps extends InputProps {
+  /** The label of the empty selection. */
+  none: string;
+  /** Node types to offer even if they have no nodes. */
+  types?: string[];
+}
+
+/** Selects `type` or `type/id`. */
+export function NodeSelect({ label, none, types = [], value, onChange }: NodeSelectProps) {
   const { answer } = useQuery<NodeKey>(
     sql`SELECT node_type, id AS node_id FROM ${useTime().table(sql`nodes`)} ORDER BY node_type, id LIMIT ${NODES_MAX}`,
     { once: true },
   );
   const nodes = answer?.rows ?? [];
-  const isListed = value === '' || nodes.some((node) => node.node_type === value || nodeName(node) === value);
+  const members = groupBy(nodes, (node) => node.node_type);
+  const allTypes = [...new Set([...members.keys(), ...types])].sort();
+  const isListed = value === '' || allTypes.includes(value) || nodes.some((node) => nodeName(node) === value);
   return (
     <label class="field">
       <span>{label}</span>
       <select value={value} onChange={(event) => onChange(event.currentTarget.value)}>
         <option value="">{none}</option>
         {!isListed && <option value={value}>{value}</option>}
-        {[...groupBy(nodes, (node) => node.node_type)].map(([type, members]) => (
+        {allTypes.map((type) => (
           <optgroup key={type} label={type}>
             <option value={type}>All {type} nodes</option>
-            {members.map(nodeName).map((name) => (
-              <option key={name} value={name}>
-                {name}
-              </option>
-            ))}
+            {members
+              .get(type)
+              ?.map(nodeName)
+              .map((name) => (
+                <option key={name} value={name}>
+                  {name}
+                </option>
+              ))}
           </optgroup>
         ))}
       </select>

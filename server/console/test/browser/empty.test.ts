@@ -38,6 +38,8 @@ test('tables that no node has pushed are empty states, not errors', async () => 
   }
   await tab.go('overview');
   await sees(tab.panel('Add a database'), 'unum database add postgres://');
+  await tab.go('configuration');
+  await sees(tab.panel('Service settings'), 'No program has declared settings');
   await tab.go('statements');
   await sees(tab.panel('Blocking tree'), 'No database has reported lock waits');
   await sees(tab.panel('Top statements'), 'No database has published statement statistics');

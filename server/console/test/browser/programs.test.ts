@@ -7,6 +7,7 @@ import { seriesPeaks } from '../../src/sql/tables';
 import { sql } from '../../src/sql/template';
 import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
+import { publishSetting } from './publisher';
 import { button, sees, Tab } from './tab';
 
 const [url = '', password = '', hostile = ''] = process.argv.slice(2);
@@ -134,6 +135,56 @@ test('a program has no database panels and no internal labels', async () => {
     await sees(tab.panel(panel), 'zone=east');
     assert.doesNotMatch(await tab.main.innerText(), /push_keys/);
   }
+});
+
+const greeting = { key: 'greeting', value: 'hello', default_value: 'hello', description: hostile };
+const field = (name: string) => tab.panel('Change a setting').getByRole('combobox', { name });
+
+test('a service without nodes gets a value, which can be rolled back', async () => {
+  const remove = await publishSetting(tab, 'batch/batch_1', greeting);
+  await remove();
+  await tab.go('configuration');
+  const setting = tab.rows('Service settings', 'batch');
+  await sees(setting, hostile, 'not set', 'hello', 'no nodes');
+  await setting.getByRole('link', { name: 'Change' }).click();
+  await field('Rollout').and(page.locator(':disabled')).waitFor();
+  await page.locator('datalist option[value=greeting]').waitFor({ state: 'attached' });
+  await page.getByLabel('New value').fill(hostile);
+  await button(page, 'Dry run').click();
+  await button(page, 'Apply to the service batch').click();
+  await tab.confirm('Apply change');
+  await sees(setting.locator('[data-label=Desired]'), hostile);
+  assert.equal(await tab.main.locator('img, script').count(), 0);
+
+  await setting.getByRole('link', { name: /^\d+$/ }).click();
+  const change = tab.panel(/^Change \d+$/);
+  await sees(change, 'This change has no nodes');
+  await button(change, 'Roll back').click();
+  await sees(tab.dialog, 'No node has a value to restore');
+  await tab.confirm('Roll back');
+  await sees(setting, 'not set');
+});
+
+test('a rollout is guarded by the chosen rules, and its value is staged', async () => {
+  for (const node of ['api/api_1', 'api/api_2']) await publishSetting(tab, node, greeting);
+  await tab.query("SET CONFIG api greeting = 'hello' ENFORCE");
+  // The name is a keyword of the statement.
+  await tab.query(
+    'CREATE RULE `wait` SEVERITY WARNING AS SELECT node_type, node_id, NULL AS item, value, 0 AS reference FROM cluster_idle',
+  );
+  await tab.query('ALTER RULE cpu_high DISABLE');
+  await tab.go('configuration?nodes=api&key=greeting');
+  await field('Rollout').selectOption('guarded');
+  await page.getByLabel('New value').fill(hostile);
+  for (const rule of ['node_down', 'disk_full', 'wait']) await field('Guard rules').selectOption(rule);
+  assert.doesNotMatch(await field('Guard rules').innerText(), /^(cpu_high|node_down)$/m);
+  await button(page, 'Remove disk_full').click();
+  await button(page, 'Dry run').click();
+  await button(page, 'Apply to 2 nodes').click();
+  await tab.confirm('Apply change');
+  await sees(tab.panel(/^Rollout \d+$/), 'Guard rules: node_down, wait');
+  await sees(tab.rows('Service settings', 'api'), 'hello enforced', `Rolling out ${hostile}`, '2 of 2');
+  await tab.checkPhoneLayout();
 });
 
 test('a user sees only the granted table', async () => {

@@ -144,13 +144,17 @@ export class Tab {
   }
 
   /** Asks the server directly, with this tab's session. */
-  async query(sql: string): Promise<AnyRow[]> {
-    const response = await this.page.request.post(`${this.url}/v1/query`, {
-      data: { sql },
+  async post(path: string, data: object): Promise<unknown> {
+    const response = await this.page.request.post(`${this.url}/v1/${path}`, {
+      data,
       headers: { 'Unum-Console': '1' },
     });
     assert.ok(response.ok(), await response.text());
-    return ((await response.json()) as { rows: AnyRow[] }).rows;
+    return response.json();
+  }
+
+  async query(sql: string): Promise<AnyRow[]> {
+    return ((await this.post('query', { sql })) as { rows: AnyRow[] }).rows;
   }
 
   /** Fails on serious or critical axe findings in either theme. */

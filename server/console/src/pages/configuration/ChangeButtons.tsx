@@ -2,6 +2,7 @@
 
 import type { Answer } from '../../api/query';
 import { ChangeButton } from '../../components/Confirm';
+import { Warnings } from '../../components/messages';
 import { Result } from '../../components/Panel';
 import { integer, sql } from '../../sql/template';
 import { setParams } from '../../state/route';
@@ -11,9 +12,12 @@ import { Preview, type PlannedSetting } from './Preview';
 function RollbackPreview({ id }: { id: string }) {
   const query = useQuery<PlannedSetting>(sql`ROLLBACK CHANGE ${integer(id)} DRY RUN`, { once: true });
   return (
-    <Result query={query} empty="There is nothing to restore.">
-      {(rows) => <Preview rows={rows} />}
-    </Result>
+    <>
+      <Result query={query} empty="No node has a value to restore.">
+        {(rows) => <Preview rows={rows} />}
+      </Result>
+      <Warnings warnings={query.answer?.warnings ?? []} />
+    </>
   );
 }
 

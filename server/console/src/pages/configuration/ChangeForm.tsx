@@ -9,12 +9,13 @@ import { NodeSelect } from '../../components/inputs';
 import { Notice, Warnings } from '../../components/messages';
 import { plural } from '../../lib/format';
 import { nodeCondition } from '../../sql/nodes';
-import { identifier, sql } from '../../sql/template';
+import { identifier, joined, sql } from '../../sql/template';
 import { useLacking } from '../../state/capabilities';
 import { useRestriction } from '../../state/privileges';
 import { setParams } from '../../state/route';
 import { useAction } from '../../state/useAction';
 import { useQuery } from '../../state/useQuery';
+import { GuardRules } from './GuardRules';
 import { Preview, type PlannedSetting } from './Preview';
 
 const SUGGESTIONS_MAX = 5000;
@@ -38,6 +39,13 @@ const ROLLOUTS = {
   all: { label: 'All nodes at once', clause: sql``, effect: 'The change takes effect at once.' },
 };
 
+const NO_NODES_EFFECT = 'The service has no nodes. Those that start later get the value.';
+
+interface Plan extends Answer<PlannedSetting> {
+  /** The statement that was previewed. */
+  statement: string;
+}
+
 /** Selects the nodes of a type that have the label `name=value`. */
 function hasLabel(type: string, label: string) {
   const [name = '', ...value] = label.split('=');
@@ -48,7 +56,10 @@ function hasLabel(type: string, label: string) {
 
 function Suggestions({ id, nodes }: { id: string; nodes: string }) {
   const { answer } = useQuery<{ key: string }>(
-    sql`SELECT DISTINCT \`key\` FROM cluster_config WHERE ${nodeCondition(nodes)} ORDER BY 1 LIMIT ${SUGGESTIONS_MAX}`,
+    sql`
+SELECT \`key\` FROM cluster_config WHERE ${nodeCondition(nodes)}
+UNION SELECT \`key\` FROM information_schema.service_config WHERE node_type = ${nodes}
+ORDER BY 1 LIMIT ${SUGGESTIONS_MAX}`,
     { once: true },
   );
   return (
@@ -67,9 +78,13 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
     value: '',
     label: '',
     rollout: 'one' as keyof typeof ROLLOUTS,
+    guards: [] as string[],
   });
+  const services = useQuery<{ node_type: string; nodes: string }>(
+    sql`SELECT node_type, MAX(nodes) AS nodes FROM information_schema.service_config GROUP BY node_type`,
+  ).answer?.rows;
   const restriction = useRestriction('CONFIG');
-  const dryRun = useAction<Answer<PlannedSetting>>();
+  const dryRun = useAction<Plan>();
   const edit = (fields: Partial<typeof form>) => {
     dryRun.reset();
     setForm({ ...form, ...fields });
@@ -78,30 +93,40 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
   const { nodes, setting, value } = form;
   const commands = allowCommands(useLacking('config', nodes, nodes !== ''));
   const isOneNode = nodes.includes('/');
-  const rollout = ROLLOUTS[isOneNode ? 'all' : form.rollout];
+  const hasNoNodes = services?.find((service) => service.node_type === nodes)?.nodes === '0';
+  const isGroup = !isOneNode && !hasNoNodes;
+  const rollout = isGroup ? form.rollout : 'all';
+  const guard =
+    rollout === 'guarded' && form.guards.length > 0 ? sql`GUARD ${joined(form.guards.map(identifier))}` : sql``;
   const change =
-    form.label.trim() && !isOneNode
+    form.label.trim() && isGroup
       ? sql`UPDATE cluster_config SET value = ${value} WHERE \`key\` = ${setting.trim()} AND ${hasLabel(nodes, form.label)}`
       : sql`SET CONFIG ${isOneNode ? nodes : identifier(nodes)} ${setting.trim()} = ${value}`;
-  const statement = sql`${change} ${rollout.clause}`;
+  const statement = sql`${change} ${ROLLOUTS[rollout].clause} ${guard}`;
   const isComplete = nodes !== '' && setting.trim() !== '';
   const submit = (event: Event) => {
     event.preventDefault();
-    dryRun.start((signal) => query(sql`${statement} DRY RUN`.text, { signal }));
+    dryRun.start(async (signal) => ({
+      ...(await query<PlannedSetting>(sql`${statement} DRY RUN`.text, { signal })),
+      statement: statement.text,
+    }));
   };
-  const confirmation = (plan: Answer<PlannedSetting>) => ({
-    title: `Change ${setting} on ${plural(plan.rows.length, 'node')}?`,
-    body: `${rollout.effect} It is rejected if the setting has changed since the dry run.`,
+  const target = (plan: Plan) => (plan.rows.length > 0 ? plural(plan.rows.length, 'node') : `the service ${nodes}`);
+  const effect = (plan: Plan) => (plan.rows.length > 0 ? ROLLOUTS[rollout].effect : NO_NODES_EFFECT);
+  const confirmation = (plan: Plan) => ({
+    title: `Change ${setting} on ${target(plan)}?`,
+    body: `${effect(plan)} It is rejected if the setting has changed since the dry run.`,
     statement: sql`${statement} IF REVISION = ${plan.revision}`.text,
     verb: 'Apply change',
-    done: 'The change was started.',
+    done: plan.rows.length > 0 ? 'The change was started.' : 'The value was set.',
     onDone(answer: Answer) {
       edit({ value: '' });
       setParams({ change: String(answer.rows[0]?.change_id ?? '') });
     },
   });
 
-  const plan = dryRun.result;
+  // The statement changes without an edit when a service gains its first node or loses its last.
+  const plan = dryRun.result?.statement === statement.text ? dryRun.result : undefined;
   return (
     <Card
       title="Change a setting"
@@ -115,6 +140,7 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
           <NodeSelect
             label="Nodes"
             none="Choose nodes"
+            types={services?.map((service) => service.node_type)}
             value={nodes}
             onChange={(selected) => edit({ nodes: selected })}
           />
@@ -125,8 +151,8 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
               pattern=".+=.*"
               autocomplete="off"
               spellcheck={false}
-              disabled={isOneNode}
-              value={form.label}
+              disabled={!isGroup}
+              value={isGroup ? form.label : ''}
               onInput={(event) => edit({ label: event.currentTarget.value })}
             />
           </label>
@@ -152,8 +178,8 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
           <label class="field">
             <span>Rollout</span>
             <select
-              disabled={isOneNode}
-              value={isOneNode ? 'all' : form.rollout}
+              disabled={!isGroup}
+              value={rollout}
               onChange={(event) => edit({ rollout: event.currentTarget.value as keyof typeof ROLLOUTS })}
             >
               {Object.entries(ROLLOUTS).map(([id, { label }]) => (
@@ -167,17 +193,22 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
             Dry run
           </button>
         </fieldset>
+        {rollout === 'guarded' && (
+          <fieldset class="form-row" disabled={restriction !== undefined}>
+            <GuardRules chosen={form.guards} onChange={(guards) => edit({ guards })} />
+          </fieldset>
+        )}
       </form>
       {nodes && !restriction && <Suggestions id="settings" nodes={nodes} />}
       {dryRun.error && <Notice tone="critical">{dryRun.error.message}</Notice>}
       {plan && (
         <>
-          <Preview rows={plan.rows} />
+          {plan.rows.length > 0 && <Preview rows={plan.rows} />}
           <Warnings warnings={plan.warnings} />
           <div class="card-actions">
-            <span role="status">Nothing has changed yet. {rollout.effect}</span>
+            <span role="status">Nothing has changed yet. {effect(plan)}</span>
             <ChangeButton privilege="CONFIG" class="primary" confirmation={() => confirmation(plan)}>
-              {`Apply to ${plural(plan.rows.length, 'node')}`}
+              {`Apply to ${target(plan)}`}
             </ChangeButton>
           </div>
         </>

@@ -3,6 +3,7 @@
 import { Badge } from '../../components/Badge';
 import { LongText, NodeLink, SettingValue } from '../../components/cells';
 import { DataTable, textColumn, type Column } from '../../components/DataTable';
+import { Empty } from '../../components/messages';
 import { Panel } from '../../components/Panel';
 import { groupBy } from '../../lib/group';
 import { nodeName } from '../../sql/nodes';
@@ -20,9 +21,13 @@ interface Progress extends PlannedSetting {
   actual: string | null;
   state: string;
   error: string | null;
+}
+
+/** A change without nodes has one row, whose `node_id` is NULL. */
+type Row = (Progress | { node_id: null }) & {
   change_state: string;
   rollout_id: string | null;
-}
+};
 
 const COLUMNS: Column<Progress>[] = [
   { label: 'Node', cell: (row) => <NodeLink name={nodeName(row)} />, sortBy: nodeName },
@@ -35,25 +40,27 @@ const COLUMNS: Column<Progress>[] = [
 ];
 
 export function ChangeProgress({ id }: { id: string }) {
-  const query = useQuery<Progress>(
+  const query = useQuery<Row>(
     sql`
 SELECT n.node_type, n.node_id, n.\`key\`, n.old, n.desired, n.actual, n.state, n.error, c.state AS change_state,
   r.change_id AS rollout_id
-FROM config_change_nodes n JOIN config_changes c ON c.id = n.change_id
+FROM config_changes c
+LEFT JOIN (SELECT * FROM config_change_nodes WHERE change_id = ${integer(id)}) n ON n.change_id = c.id
 LEFT JOIN inspection.rollouts r ON r.change_id = c.id
-WHERE n.change_id = ${integer(id)}
+WHERE c.id = ${integer(id)}
 ORDER BY n.error IS NULL, n.state = 'waiting', n.node_type, n.node_id, n.\`key\``,
     { pollMs: POLL_MS },
   );
-  const rows = query.answer?.rows ?? [];
+  const change = query.answer?.rows[0];
+  const rows = query.answer?.rows.filter((row) => row.node_id !== null) ?? [];
   return (
     <Panel
       title={`Change ${id}`}
       subtitle={[...groupBy(rows, (row) => row.state)].map(([state, own]) => `${own.length} ${state}`).join(' · ')}
       tools={
         <>
-          {rows[0]?.rollout_id === null && (
-            <ChangeButtons id={id} state={rows[0].change_state} isOpen={rows.some((row) => row.state === 'waiting')} />
+          {change?.rollout_id === null && (
+            <ChangeButtons id={id} state={change.change_state} isOpen={rows.some((row) => row.state === 'waiting')} />
           )}
           <button type="button" class="quiet" onClick={() => setParams({ change: null })}>
             Close
@@ -64,7 +71,13 @@ ORDER BY n.error IS NULL, n.state = 'waiting', n.node_type, n.node_id, n.\`key\`
       note={useTime().isPast && 'Progress has no history. This panel shows the present.'}
       empty="This change does not exist, is no longer retained, or affects nodes whose settings you cannot read."
     >
-      {() => <DataTable label="Progress by node" columns={COLUMNS} rows={rows} />}
+      {() =>
+        rows.length === 0 ? (
+          <Empty>This change has no nodes.</Empty>
+        ) : (
+          <DataTable label="Progress by node" columns={COLUMNS} rows={rows} />
+        )
+      }
     </Panel>
   );
 }

@@ -39,13 +39,16 @@ const COLUMNS: Column<Change>[] = [
   {
     label: 'Applied',
     kind: 'number',
-    cell: ({ applied, targets, failed }) => (
-      <Meter
-        percent={(100 * Number(applied)) / Math.max(1, Number(targets))}
-        label={`${applied} of ${targets}${failed === '0' ? '' : `, ${failed} failed`}`}
-        tone={failed === '0' ? undefined : 'critical'}
-      />
-    ),
+    cell: ({ applied, targets, failed }) =>
+      targets === '0' ? (
+        <span class="muted">no nodes</span>
+      ) : (
+        <Meter
+          percent={(100 * Number(applied)) / Number(targets)}
+          label={`${applied} of ${targets}${failed === '0' ? '' : `, ${failed} failed`}`}
+          tone={failed === '0' ? undefined : 'critical'}
+        />
+      ),
   },
   {
     label: 'Actions',

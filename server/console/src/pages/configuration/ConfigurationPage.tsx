@@ -1,4 +1,4 @@
-// The Configuration page: differences between nodes, and changes from dry run to rollback.
+// The Configuration page: desired values, differences between nodes, and changes from dry run to rollback.
 
 import { RecentChanges } from '../../panels/RecentChanges';
 import type { Route } from '../../state/route';
@@ -7,6 +7,7 @@ import { ChangeProgress } from './ChangeProgress';
 import { Changes } from './Changes';
 import { Differences } from './Differences';
 import { RolloutView } from './RolloutView';
+import { ServiceSettings } from './ServiceSettings';
 
 export function ConfigurationPage({ route: { params } }: { route: Route }) {
   const change = /^\d+$/.exec(params.get('change') ?? '')?.[0];
@@ -18,6 +19,7 @@ export function ConfigurationPage({ route: { params } }: { route: Route }) {
       {change && <RolloutView key={`rollout ${change}`} id={change} />}
       {change && <ChangeProgress key={change} id={change} />}
       <Changes />
+      <ServiceSettings />
       <div class="columns even">
         <Differences />
         <RecentChanges />

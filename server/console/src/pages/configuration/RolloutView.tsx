@@ -27,6 +27,7 @@ interface Stage {
   current_stage: string;
   reason: string | null;
   bake_s: string;
+  guards: string | null;
   rollback_id: string | null;
 }
 
@@ -75,7 +76,7 @@ FROM inspection.rollout_evidence WHERE change_id = ${integer(id)} ORDER BY stage
 export function RolloutView({ id }: { id: string }) {
   const query = useQuery<Stage>(
     sql`
-SELECT s.*, r.state, r.stage AS current_stage, r.reason, r.bake_s, r.rollback_id
+SELECT s.*, r.state, r.stage AS current_stage, r.reason, r.bake_s, r.guards, r.rollback_id
 FROM inspection.rollouts r JOIN (
   SELECT change_id, stage, stage_state, started_at, ended_at, MIN(CONCAT(node_type, '/', node_id)) AS node, COUNT(*) AS nodes
   FROM inspection.rollout_nodes GROUP BY change_id, stage, stage_state, started_at, ended_at
@@ -86,11 +87,12 @@ WHERE r.change_id = ${integer(id)} ORDER BY s.stage`,
   const stages = query.answer?.rows ?? [];
   const rollout = stages[0];
   if (!rollout) return query.error ? <Notice tone="warning">{query.error.message}</Notice> : null;
+  const guards = rollout.guards ? ` · Guard rules: ${rollout.guards}` : '';
   return (
     <>
       <Panel
         title={`Rollout ${id}`}
-        subtitle={`Each stage is observed for ${formatSeconds(rollout.bake_s)}`}
+        subtitle={`Each stage is observed for ${formatSeconds(rollout.bake_s)}${guards}`}
         tools={<ChangeButtons id={id} state={rollout.state} />}
         query={query}
         empty="This rollout is no longer retained."

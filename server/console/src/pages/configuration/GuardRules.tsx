@@ -1,0 +1,38 @@
+// Chooses the rules of a rollout's GUARD clause.
+
+import { Notice } from '../../components/messages';
+import { sql } from '../../sql/template';
+import { useQuery } from '../../state/useQuery';
+
+export function GuardRules({ chosen, onChange }: { chosen: string[]; onChange: (rules: string[]) => void }) {
+  const { answer, error } = useQuery<{ name: string }>(
+    sql`SELECT name FROM inspection.rules WHERE enabled ORDER BY builtin, name`,
+  );
+  const offered = answer?.rows.filter(({ name }) => !chosen.includes(name)) ?? [];
+  return (
+    <>
+      <label class="field">
+        <span>Guard rules</span>
+        <select value="" onChange={(event) => onChange([...chosen, event.currentTarget.value])}>
+          <option value="">Add a rule</option>
+          {offered.map(({ name }) => (
+            <option key={name} value={name}>
+              {name}
+            </option>
+          ))}
+        </select>
+      </label>
+      {chosen.map((name) => (
+        <button
+          type="button"
+          key={name}
+          aria-label={`Remove ${name}`}
+          onClick={() => onChange(chosen.filter((other) => other !== name))}
+        >
+          {name} ×
+        </button>
+      ))}
+      {error && <Notice tone="warning">Cannot list the rules: {error.message}</Notice>}
+    </>
+  );
+}
