@@ -56,7 +56,7 @@ pub use unum_agent::parsers as rows;
 pub use unum_host::{
     Contents, Program, SharedFile, Stamp, collect, log_writer as logs, signal, terminal, this_program, user_path,
 };
-pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue};
+pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue, SettingsOrigin};
 pub use unum_sdk::certs::private_files as own_files;
 pub use unum_sdk::{
     Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
@@ -77,8 +77,8 @@ pub mod config {
     pub use unum_sdk::config::{Announcement, Announcements, Announcer, announcements};
     pub use unum_sdk::config::{
         CONFIG_COLUMNS, CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigTransactions, ConfigType,
-        ConfigUpdate, MASK, PushRequest, PushRequester, PushRequests, ReportDetails, SettingFacts, Subscription,
-        UnconfirmedChange, config_table, config_table_with_facts, push_requests,
+        ConfigUpdate, InitialSettings, MASK, PushRequest, PushRequester, PushRequests, ReportDetails, SettingFacts,
+        Subscription, UnconfirmedChange, config_table, config_table_with_facts, push_requests,
     };
 }
 

@@ -38,7 +38,7 @@ use crate::service::cluster::upgrade::UpgradeService;
 use crate::service::history::HistoryService;
 use crate::service::ingest::IngestService;
 use crate::service::ingest::upload::UploadService;
-use crate::service::maintenance::{defrag, health, liveness, narrowing, node_gc, table_gc, upload_gc};
+use crate::service::maintenance::{defrag, health, liveness, narrowing, node_gc, past_gc, table_gc, upload_gc};
 use crate::service::mutation::replica_settings::LocalReplica;
 use crate::service::node_config::ConfigService;
 use crate::service::query::{QueryService, Threads};
@@ -228,6 +228,10 @@ impl Replica {
         tasks.spawn("health", health::run(group.clone(), disk.clone(), limits, options.certificates.clone()));
         tasks.spawn("unfinished", upload_gc::run(group.clone()));
         tasks.spawn("reaper", node_gc::run(group.clone(), options.tunables.reap_after.clone()));
+        tasks.spawn(
+            "pruner",
+            past_gc::run(group.clone(), options.tunables.limits.clone(), options.tunables.reap_after.clone()),
+        );
         tasks.spawn("replica reaper", node_gc::run_for_replicas(group.clone()));
         tasks.spawn("ephemeral reaper", node_gc::run_for_ephemeral(group.clone(), disk.clone()));
         tasks.spawn("sweep", table_gc::run(group.clone(), disk.clone(), options.tunables.unused_kept.clone()));
@@ -259,6 +263,7 @@ impl Replica {
         let upgrades = UpgradeService::new(group.clone(), audit.clone(), data_dir.initial_level()?);
         tasks.spawn("initial feature level", upgrades.clone().initialize());
         let config = ConfigService::new(group.clone());
+        tasks.spawn("isolation", config.isolation.clone().run(group.clone()));
         let backups = BackupService::new(group.clone(), options.data_dir.clone()).with_history(history.clone());
         let log_ins = LogInService::new(group.clone(), audit.clone(), options.certificates.clone());
         let enrolments = EnrolmentService::new(group.clone(), audit.clone(), options.certificates.clone());

@@ -23,8 +23,7 @@ pub const PORT_COUNT: u16 = 37;
 
 /// The repository root. Resolved at run time, because several checkouts may share a target directory.
 pub fn root() -> Result<PathBuf> {
-    let package = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").context("CARGO_MANIFEST_DIR is not set")?);
-    Ok(package.parent().context("the package is not in a workspace")?.to_owned())
+    Ok(std::fs::canonicalize(super::source_path("."))?)
 }
 
 pub fn read(path: &Path) -> Result<String> {

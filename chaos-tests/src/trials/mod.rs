@@ -23,6 +23,7 @@ mod large_servers;
 mod load;
 mod logs;
 mod mysql;
+mod past;
 mod planted;
 mod power_cut;
 mod rollout_chaos;
@@ -47,6 +48,7 @@ pub const ALL: &[Trial] = &[
     identities::TRIAL,
     load::TRIAL,
     swarm::TRIAL,
+    past::TRIAL,
     disk::TRIAL,
     sandbox::TRIAL,
     power_cut::TRIAL,

@@ -42,6 +42,33 @@ async fn survives_crashes_and_forks() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
+async fn settings_survive_deploys() -> anyhow::Result<()> {
+    run_over_tls(&["test_deploys.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn starts_with_its_settings() -> anyhow::Result<()> {
+    run_over_tls(&["test_settings_file.py", "test_settings_protocol.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn guard_tells_crashes_from_deploys() -> anyhow::Result<()> {
+    run_over_tls(&["test_guard.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn recipes_for_uvicorn_django_and_celery_work() -> anyhow::Result<()> {
+    if skip_unless(&["python3", "-c", "import celery, django, gunicorn, uvicorn"]) {
+        return Ok(());
+    }
+    run_over_tls(&["test_frameworks.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn node_info_matches_the_rust_collector() -> anyhow::Result<()> {
     if skip_unless(&["python3", "-c", "import psutil"]) {
         return Ok(());

@@ -12,4 +12,5 @@ mod scripts;
 mod sdk_36a310a;
 mod sdk_6fbfcfe;
 mod sdk_99fde63;
+mod settings;
 mod warnings;

@@ -8,7 +8,7 @@ use unum_client::Client;
 
 use crate::directories::fixtures;
 
-fn agent(fixture: &Fixture, name: &str, flags: &[&str]) -> anyhow::Result<Process> {
+pub(crate) fn agent(fixture: &Fixture, name: &str, flags: &[&str]) -> anyhow::Result<Process> {
     let endpoints = format!("--endpoints={}", fixture.cluster.member(1).addr);
     let args: Vec<_> =
         ["agent", "--processes=0", &endpoints].iter().chain(flags).map(|arg| (*arg).to_owned()).collect();

@@ -41,9 +41,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .version(env!("CARGO_PKG_VERSION"))
         .remove_on_stop()
         .start()?;
+    let origin = node.wait_for_settings(Duration::from_secs(3));
     let revision = node.push_now().wait()?; // In async code: node.push_now().await?
     node.stop();
 
-    println!("pushed at revision {revision}");
+    println!("pushed at revision {revision}, with settings from {origin:?}");
     Ok(())
 }

@@ -12,7 +12,7 @@ use unum_proto::model::{ALL_TABLES_LABEL, Push};
 use unum_sdk::{Certificates, Client, Error, Invalid, NodeDescription, NodeKey, OptionNames};
 
 use crate::runner::{self, Options};
-use crate::settings::Settings;
+use crate::settings::{Settings, SettingsFile};
 use crate::tables::{self, Table};
 use crate::{Node, Setting};
 
@@ -39,6 +39,7 @@ pub struct NodeBuilder {
     key: Result<NodeKey, Invalid>,
     tables: Vec<Result<Table, Invalid>>,
     settings: Settings,
+    settings_file: Option<PathBuf>,
     labels: BTreeMap<String, String>,
     version: String,
     interval: Duration,
@@ -65,6 +66,7 @@ impl NodeBuilder {
             key: NodeKey::parse(node_type, id),
             tables: Vec::new(),
             settings: Settings::default(),
+            settings_file: None,
             labels: BTreeMap::new(),
             version: String::new(),
             interval: INTERVAL_DEFAULT,
@@ -116,6 +118,12 @@ impl NodeBuilder {
     pub fn setting<T: Send + Sync + 'static>(mut self, key: &str, setting: Setting<T>) -> Self {
         self.settings.add(key, setting);
         self
+    }
+
+    /// Keeps the settings' last values in a file, for a start at which the cluster does not answer within a second.
+    /// Secrets are left out. The directory must exist. A damaged file is logged and ignored.
+    pub fn settings_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { settings_file: Some(path.into()), ..self }
     }
 
     /// Sets the time between pushes, from 100 milliseconds to an hour. The default is 5 seconds.
@@ -203,8 +211,11 @@ impl NodeBuilder {
         if let Some((user, password)) = self.login {
             client = client.password(user, password);
         }
-        let options = Options { client, certificates, node, interval, stop_timeout, removes_node };
-        Ok(Node { shared: runner::spawn(options, tables, settings)?, stop_timeout })
+        let settings_file =
+            self.settings_file.map(|path| SettingsFile { path, node_type: node.key.node_type.to_string() });
+        let options = Options { settings_file, client, certificates, node, interval, stop_timeout, removes_node };
+        let has_settings = !settings.is_empty();
+        Ok(Node { has_settings, shared: runner::spawn(options, tables, settings)?, stop_timeout })
     }
 }
 

@@ -50,6 +50,6 @@ mod tables;
 pub use builder::NodeBuilder;
 pub use node::Node;
 pub use pending_push::PendingPush;
-pub use settings::{Setting, SettingValue};
+pub use settings::{Setting, SettingValue, SettingsOrigin};
 pub use status::NodeStatus;
 pub use unum_sdk::Error;

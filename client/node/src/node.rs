@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::shared::Shared;
-use crate::{NodeBuilder, NodeStatus, PendingPush};
+use crate::{NodeBuilder, NodeStatus, PendingPush, SettingsOrigin};
 
 /// Pushes a program's tables and applies its settings in the background, until it is stopped or dropped.
 ///
@@ -14,6 +14,7 @@ use crate::{NodeBuilder, NodeStatus, PendingPush};
 pub struct Node {
     pub(crate) shared: Arc<Shared>,
     pub(crate) stop_timeout: Duration,
+    pub(crate) has_settings: bool,
 }
 
 impl Node {
@@ -29,6 +30,14 @@ impl Node {
     /// The providers run after this call. Calls that arrive before they do share one push.
     pub fn push_now(&self) -> PendingPush {
         self.shared.request_push()
+    }
+
+    /// Blocks until the settings have the cluster's values, or for at most `timeout`, and returns their origin. It does
+    /// not wait for the lease, which a crashed predecessor may still hold.
+    ///
+    /// Call it before serving requests. [`NodeStatus::setting_errors`] lists the values that were not applied.
+    pub fn wait_for_settings(&self, timeout: Duration) -> SettingsOrigin {
+        self.shared.wait_for_settings(if self.has_settings { timeout } else { Duration::ZERO })
     }
 
     /// Returns the outcome of the latest push, and the node's current problems.

@@ -9,18 +9,18 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use unum_sdk::config::Subscription;
+use unum_sdk::config::{InitialSettings, Subscription};
 use unum_sdk::schedule::{Offset, Schedule};
 use unum_sdk::{
     Certificates, Client, ClientBuilder, Error, FeatureLevel, NodeDescription, NodeKey, OwnInstance, Publisher,
     TableRefusal,
 };
 
-use crate::NodeStatus;
-use crate::settings::Settings;
+use crate::settings::{Settings, SettingsFile};
 use crate::shared::Shared;
 use crate::status::is_outage;
 use crate::tables::{self, Table};
+use crate::{NodeStatus, SettingsOrigin};
 
 const THREAD_NAME: &str = "unum-node";
 
@@ -28,6 +28,9 @@ const LEASE_REMEDY: &str = "This `Node` keeps trying, and resumes when the lease
 
 /// The time between attempts while another publisher holds the lease. The publisher's backoff can extend it.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// How long a starting node waits for the cluster before it uses its settings file.
+const FILE_DELAY: Duration = Duration::from_secs(1);
 
 /// The longest time between attempts that the cluster rejects.
 const REJECTION_PAUSE: Duration = Duration::from_secs(5);
@@ -50,6 +53,7 @@ pub(crate) struct Options {
     pub(crate) interval: Duration,
     pub(crate) stop_timeout: Duration,
     pub(crate) removes_node: bool,
+    pub(crate) settings_file: Option<SettingsFile>,
 }
 
 /// Starts the thread, and waits until it has created its client.
@@ -96,6 +100,8 @@ struct Connection {
     publisher: Publisher,
     lease: Lease,
     subscription: Option<Subscription>,
+    /// The values that were last applied without a subscription.
+    initial: Option<InitialSettings>,
     _discovery: JoinSet<()>,
 }
 
@@ -106,7 +112,7 @@ impl Connection {
         let publisher = publisher.with_lease_remedy(LEASE_REMEDY.to_owned()).with_backoff_limit(options.interval);
         let mut discovery = JoinSet::new();
         discovery.spawn(discover_endpoints(client, options.interval));
-        Ok(Self { publisher, lease: Lease::Missing, subscription: None, _discovery: discovery })
+        Ok(Self { publisher, lease: Lease::Missing, subscription: None, initial: None, _discovery: discovery })
     }
 }
 
@@ -137,10 +143,12 @@ impl Runner {
     async fn run(&mut self) {
         let (shared, node) = (Arc::clone(&self.shared), self.options.node.key.clone());
         let certificates = self.options.certificates.clone();
+        let saving = self.settings.clone().keep_saving(self.options.settings_file.clone(), &shared);
         tokio::select! {
             biased;
             () = shared.until_stop_requested() => {}
             () = self.push_forever() => {}
+            () = saving => {}
             () = reload_certificates(certificates, &shared, &node) => {}
         }
         self.connection.subscription = None;
@@ -157,6 +165,14 @@ impl Runner {
     }
 
     async fn push_forever(&mut self) {
+        if let Some(file) = self.options.settings_file.clone() {
+            // Ask the cluster first. The file may have a value that crashes the program, and was rolled back since.
+            let joined = timeout(FILE_DELAY, self.join()).await;
+            if self.shared.status().settings_origin != SettingsOrigin::Cluster {
+                tracing::debug!(?joined, "reading the settings file");
+                self.settings.load_file(&file, &self.shared).await;
+            }
+        }
         let interval = self.options.interval;
         let mut schedule = Schedule::new(interval, Offset::random(), Instant::now());
         loop {
@@ -201,7 +217,7 @@ impl Runner {
     /// A failed push is never resent, because the next one has newer rows.
     async fn push_to_known_cluster(&mut self) -> Result<(u64, BTreeMap<String, String>), Error> {
         if self.connection.lease != Lease::Held {
-            self.register().await?;
+            self.join().await?;
         }
         let (mut snapshots, mut errors) = tables::read_all(&mut self.tables, self.options.interval).await;
         snapshots.extend(self.settings.table()?);
@@ -226,6 +242,17 @@ impl Runner {
             errors.entry(table).or_insert(why);
         }
         Ok((ack.revision, errors))
+    }
+
+    /// Registers and, before the first push, loads the settings. In this order, a rollout's guard learns of the process
+    /// even if a value crashes it at once.
+    async fn join(&mut self) -> Result<(), Error> {
+        let registered = self.register().await;
+        let is_due = !self.settings.is_empty() && self.shared.status().revision.is_none();
+        if is_due && matches!(registered, Ok(()) | Err(Error::NameHeld(_))) {
+            self.settings.load(&self.connection.publisher, &mut self.connection.initial, &self.shared).await;
+        }
+        registered
     }
 
     async fn register(&mut self) -> Result<(), Error> {

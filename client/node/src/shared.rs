@@ -8,14 +8,16 @@ use unum_sdk::Error;
 
 use crate::panics::lock;
 use crate::pending_push::Reply;
-use crate::{NodeStatus, PendingPush};
+use crate::{NodeStatus, PendingPush, SettingsOrigin};
 
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     state: Mutex<State>,
     push_requested: Notify,
     stop_requested: Notify,
-    ended: Condvar,
+    settings_received: Notify,
+    /// Signals the end of the node, and a new origin of its settings.
+    changed: Condvar,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +41,34 @@ impl Shared {
         let before = state.status.clone();
         update(&mut state.status);
         (before, state.status.clone())
+    }
+
+    pub(crate) fn set_settings_origin(&self, origin: SettingsOrigin) {
+        lock(&self.state).status.settings_origin = origin;
+        self.changed.notify_all();
+        if origin == SettingsOrigin::Cluster {
+            self.settings_received.notify_one();
+        }
+    }
+
+    pub(crate) async fn until_settings_received(&self) {
+        self.settings_received.notified().await;
+    }
+
+    pub(crate) fn wait_for_settings(&self, timeout: Duration) -> SettingsOrigin {
+        let waits = |state: &mut State| !state.has_ended && state.status.settings_origin != SettingsOrigin::Cluster;
+        drop(self.changed.wait_timeout_while(lock(&self.state), timeout, waits));
+        self.status().settings_origin
+    }
+
+    pub(crate) fn set_setting_error(&self, key: &str, error: Option<&str>) {
+        match error {
+            Some(error) => {
+                tracing::warn!(%key, %error, "cannot change a setting");
+                lock(&self.state).status.setting_errors.insert(key.to_owned(), error.to_owned())
+            }
+            None => lock(&self.state).status.setting_errors.remove(key),
+        };
     }
 
     pub(crate) fn request_push(&self) -> PendingPush {
@@ -84,7 +114,7 @@ impl Shared {
         let deadline = *state.stop_deadline.get_or_insert_with(|| Instant::now() + timeout);
         self.stop_requested.notify_one();
         let rest = deadline.saturating_duration_since(Instant::now());
-        drop(self.ended.wait_timeout_while(state, rest, |state| !state.has_ended));
+        drop(self.changed.wait_timeout_while(state, rest, |state| !state.has_ended));
     }
 
     pub(crate) async fn until_stop_requested(&self) {
@@ -96,7 +126,7 @@ impl Shared {
         let mut state = lock(&self.state);
         (state.has_ended, state.status.error) = (true, Some(stopped()));
         drop(state);
-        self.ended.notify_all();
+        self.changed.notify_all();
         drop(self.take_request());
     }
 }

@@ -5,6 +5,8 @@ use std::mem::discriminant;
 
 use unum_sdk::{Error, NodeKey};
 
+use crate::SettingsOrigin;
+
 /// The state of a [`Node`](crate::Node). Each problem is also logged when it begins and when it ends.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
@@ -21,6 +23,12 @@ pub struct NodeStatus {
     pub table_errors: BTreeMap<String, String>,
     /// Why the changed certificate files could not be loaded. The earlier certificates stay in use.
     pub certificate_error: Option<String>,
+    /// Where the settings have their values from.
+    pub settings_origin: SettingsOrigin,
+    /// The settings that did not take the newest value sent to them, with the causes: a rejection, or a missing secret.
+    pub setting_errors: BTreeMap<String, String>,
+    /// Why the [settings file](crate::NodeBuilder::settings_file) could not be read or written.
+    pub settings_file_error: Option<String>,
 }
 
 impl NodeStatus {

@@ -128,6 +128,7 @@ pub(crate) fn level_of(change: &Kind) -> FeatureLevel {
     match change {
         Kind::RecordEvent(_) | Kind::StartRollout(_) | Kind::StepRollout(_) => FeatureLevel::V3,
         Kind::CreateCollector(_) | Kind::DropCollector(_) => FeatureLevel::V4,
+        Kind::Prune(_) | Kind::RemoveAbandoned(_) => FeatureLevel::V5,
         _ => FeatureLevel::V2,
     }
 }
@@ -250,6 +251,12 @@ impl Transition<'_> {
             Kind::StepRollout(step) => self.step_rollout(step)?,
             Kind::CreateCollector(create) => self.create_collector(create)?,
             Kind::DropCollector(drop) => self.drop_collector(drop)?,
+            // These are idempotent, so their change keys would only evict useful ones.
+            Kind::RemoveAbandoned(node) => return self.remove_abandoned(&node).map(|()| Changed::Made),
+            Kind::Prune(prune) => {
+                self.prune(prune);
+                return Ok(Changed::Made);
+            }
         }
         self.remember_change(change_key);
         Ok(Changed::Made)

@@ -15,9 +15,10 @@
 //! - [`views`] has view definitions, and [`kills`] has requests to kill database sessions.
 //! - [`collectors`] has the queries that agents run on their databases.
 //! - [`history`] has the index of samples, and [`rules`] has rules and their findings.
+//! - [`past`] limits finished changes, tombstones and unused leases.
 //! - [`columnar`] has Arrow views of tables.
 //!
-//! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::records`].
+//! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::encoded_records`].
 
 mod addresses;
 mod apply;
@@ -36,6 +37,8 @@ pub mod kills;
 #[cfg(test)]
 mod model_tests;
 mod node;
+mod omitted_columns;
+pub mod past;
 mod proposal;
 mod publisher;
 mod publisher_identity;

@@ -140,6 +140,11 @@ impl Proposal<Result<Changed, String>> {
         Self { command: Command::StoredChange { at_us, change_key, change }, read: read_changed }
     }
 
+    /// A change that the leader makes by itself, and whose key is not kept.
+    pub fn leader_change(at_us: i64, change: stored::change::Kind) -> Self {
+        Self::stored_change(at_us, format!("leader {at_us}"), change)
+    }
+
     /// See [`Command::StepKill`]; [`Changed::Nothing`] if the step was not accepted.
     pub fn step_kill(at_us: i64, step: stored::KillStep) -> Self {
         Self { command: Command::StepKill { at_us, step }, read: read_changed }

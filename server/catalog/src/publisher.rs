@@ -38,7 +38,7 @@ impl State {
     /// The highest epoch of a name's lease and pushes, or 0 if it has neither.
     pub fn last_epoch(&self, node: &NodeKey) -> u64 {
         let given = self.publishers.get(node).map(|publisher| publisher.epoch);
-        given.max(self.nodes.get(node).map(|node| node.epoch)).unwrap_or(0)
+        given.max(self.nodes.get(node).map(|node| node.epoch).or_else(|| self.fences.epoch_of(node))).unwrap_or(0)
     }
 
     /// Whether a publisher's lease is neither released nor expired.

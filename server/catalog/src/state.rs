@@ -7,17 +7,22 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, TableName, UserName, Who, limits};
-use unum_proto::stored::{Kill, Level, PublisherIdentity, Refusals, Rollout, TargetDetails, View};
+use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, NodeName, TableName, UserName, Who, limits};
+use unum_proto::stored::{
+    Declarations, Kill, Level, OmittedColumns, PublisherIdentity, Refusals, Rollout, TargetDetails, View,
+};
 
 use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
 use crate::collectors::Collectors;
 use crate::columnar::chunks::Chunks;
-use crate::config::{Config, Setting, TypeValues};
+use crate::config::{Config, HeldTypeValues, Setting, TypeValues};
+use crate::encoding::record_kind::{DECLARATIONS, OMITTED_COLUMNS};
+use crate::encoding::record_map::RecordMap;
 use crate::encoding::state_hash::{Hashed, Part};
 use crate::history::History;
 use crate::node::{Node, NodeStatus};
+use crate::past::{Fences, Sizes};
 use crate::publisher::Publisher;
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::rules::Rules;
@@ -53,8 +58,20 @@ pub struct State {
     pub config: Config,
     /// From level 2 on, extra fields for the change targets in `config`: a warning, override flags and type values.
     pub(super) target_details: OrdMap<(ChangeId, Setting), Arc<Hashed<TargetDetails>>>,
-    /// From level 4 on, the values of node types. Derived from `target_details`.
+    /// All open targets. Derived from `config`.
+    pub(super) open_targets: OrdSet<(Setting, ChangeId)>,
+    /// At level 4, the values of node types. Derived from `target_details`.
+    pub(super) held_type_values: HeldTypeValues,
+    /// From level 5 on, the values of node types.
     pub(super) type_values: TypeValues,
+    /// From level 5 on, the settings of each service.
+    pub(super) declarations: RecordMap<DECLARATIONS, NodeName, Declarations>,
+    /// From level 5 on, the columns that nodes do not publish.
+    pub(super) omitted_columns: RecordMap<OMITTED_COLUMNS, (NodeKey, TableName), OmittedColumns>,
+    /// From level 5 on, the epochs of deleted tombstones.
+    pub(super) fences: Fences,
+    /// Derived from the records of changes and removed nodes.
+    pub(super) sizes: Sizes,
     /// The idempotency keys of recent catalog changes.
     pub change_keys: ChangeKeys,
     /// Users and roles.
@@ -141,6 +158,11 @@ impl Table {
         Self { schema: Arc::clone(&self.schema), snapshots, pieces, columnar }
     }
 
+    /// Whether a node's rows arrived in several pushes.
+    pub fn has_segments(&self, node: &NodeKey) -> bool {
+        self.pieces.contains_key(node)
+    }
+
     /// The number of rows across all nodes.
     pub fn rows(&self) -> usize {
         let own = self.snapshots.values().map(|snapshot| snapshot.rows.len()).sum::<usize>();
@@ -182,13 +204,14 @@ impl State {
             None => self.nodes.remove(key),
         };
         self.addresses.replaced(before.as_ref().map(|node| node.value()), node.as_ref().map(|node| node.value()));
-        let tombstone = |node: &Arc<Hashed<Node>>| {
-            (node.status == NodeStatus::Removed).then(|| (node.status_since_us, key.clone()))
-        };
-        if let Some(replaced) = before.as_ref().and_then(tombstone) {
-            self.tombstones.remove(&replaced);
+        if let Some(replaced) = before.as_ref().filter(|node| node.status == NodeStatus::Removed) {
+            self.tombstones.remove(&(replaced.status_since_us, key.clone()));
+            self.sizes.tombstones -= replaced.part().bytes;
         }
-        self.tombstones.extend(node.as_ref().and_then(tombstone));
+        if let Some(added) = node.filter(|node| node.status == NodeStatus::Removed) {
+            self.tombstones.insert((added.status_since_us, key.clone()));
+            self.sizes.tombstones += added.part().bytes;
+        }
         before
     }
 

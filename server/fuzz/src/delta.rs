@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use prost::Message;
 use unum_catalog::columnar::local_batch;
-use unum_catalog::{Command, Proposal, Record, StampedPush, State};
+use unum_catalog::{Command, Proposal, StampedPush, State};
 use unum_proto::model::{
     FeatureLevel, NodeDescription, NodeKey, PackedRows, Push, Row, SchemasSeen, TableDelta, TableSchema, TableSnapshot,
     Value,
@@ -84,9 +84,10 @@ fn apply((mut state, node, schema): (State, NodeKey, TableSchema), input: &[u8])
     }
     let table = &state.tables[&schema.name];
     assert_eq!(local_batch(table, &node).num_rows(), table.node_rows(&node).count());
-    let records =
-        state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).expect("a record"));
-    assert_eq!(State::restore(state.revision, records).expect("a consistent state").hash(), state.hash());
+    assert_eq!(
+        State::decode(state.revision, state.encoded_records()).expect("a consistent state").hash(),
+        state.hash()
+    );
     table.node_rows(&node).collect()
 }
 

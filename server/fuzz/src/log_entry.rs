@@ -1,14 +1,14 @@
 //! Fuzz target for Raft log entries. Applying them must not panic, and the persisted records must restore the same
 //! state.
 
-use unum_catalog::{Record, State};
+use unum_catalog::State;
 
 use crate::everything;
 use crate::pieces::{joined, pieces};
 
 /// Encodes a state as Raft snapshot records.
 fn records(state: &State) -> Vec<(Vec<u8>, Vec<u8>)> {
-    state.records().map(|(key, record)| (key.bytes(), record.bytes(&key))).collect()
+    state.encoded_records().collect()
 }
 
 pub fn run(input: &[u8]) {
@@ -18,8 +18,7 @@ pub fn run(input: &[u8]) {
         let _ = state.apply_entry(state.revision + 1, entry);
     }
     let kept = records(&state);
-    let read = kept.iter().map(|(key, record)| Record::read(key, record).expect("what was written can be read"));
-    let restored = State::restore(state.revision, read).expect("what was kept is a state");
+    let restored = State::decode(state.revision, state.encoded_records()).expect("what was kept is a state");
     assert_eq!(restored.hash(), state.hash());
     assert_eq!(restored.bytes(), state.bytes());
     assert!(records(&restored) == kept, "it is restored as another one");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use unum_catalog::{Record, State};
+use unum_catalog::State;
 use unum_proto::wire::{SnapshotPart, SnapshotPiece};
 
 use crate::pieces::pieces;
@@ -44,8 +44,7 @@ pub fn run(input: &[u8]) {
 /// Encodes the input's records as a Raft snapshot, with the correct hash if they form a valid state.
 fn content(input: &[u8]) -> Vec<u8> {
     let records: Vec<&[u8]> = pieces(input).collect();
-    let read = records.chunks_exact(2).map(|pair| Record::read(pair[0], pair[1]));
-    let state = read.collect::<Result<Vec<_>, _>>().ok().and_then(|records| State::restore(REVISION, records).ok());
+    let state = State::decode(REVISION, records.chunks_exact(2).map(|pair| (pair[0], pair[1]))).ok();
     let mut plain = postcard::to_stdvec(&(REVISION, state.map_or(0, |state| state.hash()))).expect("numbers");
     for part in records {
         plain.extend(postcard::to_stdvec(part).expect("bytes"));

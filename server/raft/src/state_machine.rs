@@ -55,6 +55,13 @@ const LARGE_BATCH_COMMANDS: usize = 128;
 /// Whether to apply a command on a blocking thread, where it cannot delay Raft's heartbeats. The size of an entry does
 /// not tell: `ROLLBACK CHANGE` has a few bytes, and can touch every node.
 fn may_take_long(command: &Command, state: &State) -> bool {
+    // These work on the records of the past, which a small fleet can have many of.
+    if matches!(
+        command,
+        Command::SetLevel { .. } | Command::StoredChange { change: unum_proto::stored::change::Kind::Prune(_), .. }
+    ) {
+        return true;
+    }
     state.nodes.len() >= LARGE_FLEET_NODES
         && match command {
             Command::Pushes { pushes, .. } => pushes.len() >= LARGE_BATCH_COMMANDS,

@@ -11,7 +11,7 @@ use crate::service::ingest::IngestService;
 use crate::service::ingest::registration::PublisherService;
 use crate::service::node_config::{ConfigService, WatchCursor};
 
-/// The calls of `unum.v1.Ingest` and `unum.v1.Config`. Each authorizes its caller for the node.
+/// The calls of `unum.v1.Ingest`, `Config` and `Settings`. Each authorizes its caller for the node.
 #[derive(Debug, Clone)]
 pub(crate) struct Publishing {
     ingest: IngestService,
@@ -99,6 +99,17 @@ impl Publishing {
         Ok(Box::pin(stream::try_unfold(watch, ConfigWatch::next)))
     }
 
+    pub(super) async fn read_settings(
+        &self,
+        who: &Principal,
+        request: wire::SettingsRequest,
+    ) -> Result<wire::SettingsReply, ProposeError> {
+        let node = node_key(request.node)?;
+        self.config.permit(who, &node).await?;
+        let (revision, values, missing) = self.config.read(&node, &request.keys).await?;
+        Ok(wire::SettingsReply { revision, values: values.into_iter().map(Into::into).collect(), missing })
+    }
+
     pub(super) async fn report(
         &self,
         who: &Principal,
@@ -121,7 +132,7 @@ struct ConfigWatch {
 
 impl ConfigWatch {
     async fn next(mut self) -> Result<Option<(wire::ConfigDesired, Self)>, ProposeError> {
-        let (revision, values) = self.service.next(&self.node, &mut self.cursor).await;
+        let (revision, values) = self.service.next_for_stream(&self.node, &mut self.cursor).await?;
         // Permission may have been revoked while the stream was idle.
         self.service.permit(&self.who, &self.node).await?;
         let values = values.into_iter().map(|value| {
@@ -138,7 +149,8 @@ impl ConfigWatch {
             revision,
             values: values.collect(),
             settled: settled.unwrap_or_default().iter().cloned().map(Into::into).collect(),
-            complete: settled.is_some(),
+            complete: settled.is_some() && self.cursor.process.has_settings,
+            epoch: self.cursor.process.epoch,
             feature_level: self.service.feature_level().get(),
             unconfirmed: self.cursor.unconfirmed().iter().copied().map(u64::from).collect(),
             confirm_within_s: self.service.confirm_within_s(&self.node),

@@ -87,6 +87,7 @@ async fn https_publisher_acts_only_as_its_node_receives_secrets_and_is_cut_off_b
         ("ingest/publish", push),
         ("ingest/release", json!({"node": key(), "epoch": epoch, "remove": true})),
         ("config/watch", json!({"node": key()})),
+        ("config/read", json!({"node": key(), "keys": []})),
         ("config/report", json!({"node": key(), "reports": []})),
     ] {
         assert_eq!(other.call(route, &request)?["status"], 403, "{route}");

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use anyhow::Result;
 use parking_lot::Mutex;
 use unum_chaos_tests::counter::publisher;
-use unum_chaos_tests::harness::cluster::{Cluster, until};
+use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
 use unum_chaos_tests::harness::query::{last_change, reaches};
 use unum_chaos_tests::harness::release::Fixture;
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, Subscription, config_table};
 use unum_client::{Client, Publisher};
+use unum_proto::wire;
+use unum_proto::wire::config_client::ConfigClient;
 
 const DEFAULT: &str = "info";
 
@@ -111,4 +113,20 @@ async fn restarted_worker_gets_its_own_value_below_feature_level_4() -> Result<(
     set(&client, "debug").await?;
     drop(crashed);
     Worker::start(&client, "a", "").await?.reaches("debug").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn replica_without_a_quorum_ends_its_streams() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.make_leader(2).await?;
+    let mut config = ConfigClient::connect(format!("http://{}", cluster.member(1).addr)).await?;
+    let node = Some(wire::NodeKey { node_type: "test".into(), id: "a".into() });
+    let mut stream = config.watch(wire::ConfigWatchRequest { node, ..Default::default() }).await?.into_inner();
+    assert!(stream.message().await?.is_some());
+    cluster.kill(2)?;
+    cluster.kill(3)?;
+    let status = tokio::time::timeout(WAIT_TIMEOUT, stream.message()).await?.unwrap_err();
+    assert!(status.code() == tonic::Code::Unavailable && status.message().contains("no quorum"), "{status}");
+    Ok(())
 }

@@ -35,6 +35,7 @@ const AGENT_METHODS: &[&str] = &[
     "Ingest/Release",
     "Sessions/ReportKill",
     "Sessions/WatchKills",
+    "Settings/Read",
 ];
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,7 +5,7 @@ use unum_chaos_tests::harness::cluster::{binary, ports};
 use unum_chaos_tests::harness::host::{missing, skip};
 use unum_chaos_tests::harness::manual::{PORT_COUNT, Page, Shell, map_ports, read, root};
 
-const EXAMPLES: [&str; 7] = [
+const EXAMPLES: &[&str] = &[
     "client/node/examples/quick_start.rs",
     "client/node/examples/worker.rs",
     "client/examples/decode.rs",
@@ -13,6 +13,13 @@ const EXAMPLES: [&str; 7] = [
     "client/python/examples/decode.py",
     "client/python/examples/flask_service.py",
     "client/python/examples/gunicorn.conf.py",
+    "client/python/examples/asgi_service.py",
+    "client/python/examples/celery_service.py",
+    "client/python/examples/django_service/__init__.py",
+    "client/python/examples/django_service/settings.py",
+    "client/python/examples/django_service/unum.py",
+    "client/python/examples/django_service/urls.py",
+    "client/python/examples/django_service/wsgi.py",
 ];
 
 fn unindented(code: &str) -> String {

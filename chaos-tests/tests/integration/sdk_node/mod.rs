@@ -4,6 +4,7 @@ mod lifecycle;
 mod manual;
 mod process;
 mod security;
+mod service;
 mod settings;
 mod tables;
 

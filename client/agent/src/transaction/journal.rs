@@ -28,6 +28,9 @@ pub(super) struct Journal {
     pub unconfirmed: Vec<Unconfirmed>,
     /// The last change that was interrupted, and how often in a row.
     pub interruptions: Option<(ChangeId, u32)>,
+    /// The cluster of the current update.
+    #[serde(skip)]
+    cluster: Option<String>,
 }
 
 /// The stored form of an [`UnconfirmedChange`].
@@ -48,6 +51,17 @@ impl Journal {
 
     pub(super) fn record(&self, change: ChangeId) -> Option<&Record> {
         self.records.get(self.position(change)?)
+    }
+
+    /// Drops another cluster's finished records of the IDs that `update` uses for its own changes. The others stay,
+    /// because a cluster that was restored from a backup can roll them back.
+    pub(super) fn drop_foreign(&mut self, update: &ConfigUpdate) {
+        self.cluster = update.cluster.map(|id| id.to_string());
+        let reused = [Some(update.request.change), update.undoes.filter(|_| update.may_be_unapplied)];
+        self.records.retain(|record| {
+            let is_foreign = record.cluster.as_ref().zip(self.cluster.as_ref()).is_some_and(|(own, now)| own != now);
+            !is_foreign || record.is_open() || !reused.contains(&Some(record.change))
+        });
     }
 
     pub(super) fn first_open(&self) -> Option<usize> {
@@ -73,7 +87,7 @@ impl Journal {
     }
 
     /// Adds the record of a new attempt, and returns its index.
-    pub(super) fn begin(&mut self, record: Record, confirm_within: Option<Duration>) -> usize {
+    pub(super) fn begin(&mut self, mut record: Record, confirm_within: Option<Duration>) -> usize {
         let (change, mut keys, mut attempt) = (record.change, record.keys.clone(), record.attempt);
         if let Some(earlier) = self.unconfirmed.iter().find(|earlier| earlier.change == change) {
             keys.extend(earlier.keys.iter().filter(|key| !record.keys.contains(key)).cloned());
@@ -83,6 +97,7 @@ impl Journal {
         if let Some(confirm_within) = confirm_within {
             self.unconfirmed.push(Unconfirmed { change, keys, attempt, confirm_within, is_expired: false });
         }
+        record.cluster.clone_from(&self.cluster);
         self.records.push(record);
         self.records.len() - 1
     }

@@ -96,6 +96,7 @@ impl Machine {
     pub(super) async fn apply(&mut self, target: &dyn Target, updates: &[ConfigUpdate]) -> Outcomes {
         self.notes.clear();
         self.is_unverified = false;
+        updates.iter().for_each(|update| self.journal.drop_foreign(update));
         let mut results = match self.results(target, updates).await {
             Ok(results) => results,
             Err(Unreachable(why)) => return vec![deferred(why); updates.len()].into(),

@@ -29,6 +29,9 @@ pub(super) enum State {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Record {
     pub change: ChangeId,
+    /// The ID of the change's cluster. Records of version 0.4.0 have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
     pub attempt: u32,
     /// The requested keys. One that is not in `before` has nothing to undo.
     pub keys: Vec<String>,
@@ -55,6 +58,7 @@ impl Record {
         }
         Self {
             change,
+            cluster: None,
             attempt,
             keys,
             state: State::Writing,

@@ -1,11 +1,15 @@
 //! A node's settings: their `config` table, and the delivery of `SET CONFIG` changes to them.
 //!
-//! `setting` has the program's handle, and `value` the types that it can hold.
+//! `setting` has the program's handle, and `value` the types that it can hold. `origin` loads the first values.
 
+mod file;
+mod origin;
 mod setting;
 mod value;
 
+use std::collections::VecDeque;
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -19,6 +23,8 @@ use unum_proto::thread;
 use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigType, Subscription, config_table};
 use unum_sdk::{Invalid, Publisher, TableSnapshot};
 
+pub(crate) use self::file::SettingsFile;
+pub use self::origin::SettingsOrigin;
 use self::setting::Control;
 pub use self::setting::Setting;
 pub use self::value::SettingValue;
@@ -36,7 +42,12 @@ pub(crate) struct Settings(Vec<Arc<Slot>>);
 
 impl Settings {
     pub(crate) fn add<T: Send + Sync + 'static>(&mut self, key: &str, setting: Setting<T>) {
-        self.0.push(Arc::new(Slot { key: key.to_owned(), control: setting.into_control(), mailbox: Mutex::default() }));
+        self.0.push(Arc::new(Slot {
+            key: key.to_owned(),
+            control: setting.into_control(),
+            mailbox: Mutex::default(),
+            newest: AtomicU64::default(),
+        }));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -65,16 +76,26 @@ impl Settings {
     pub(crate) fn subscribe(&self, publisher: &Publisher, shared: &Arc<Shared>) -> Option<Subscription> {
         let (settings, node) = (self.clone(), Arc::clone(shared));
         let apply = move |requests: Vec<ConfigRequest>| {
+            for ConfigRequest { key, change, .. } in &requests {
+                // An error stands while the node falls back to older values.
+                let is_newest =
+                    |slot: Arc<Slot>| slot.newest.fetch_max((*change).into(), Ordering::Relaxed) <= u64::from(*change);
+                if settings.slot(key).is_some_and(is_newest) {
+                    node.set_setting_error(key, None);
+                }
+            }
             let changes = requests.into_iter().map(|request| (request.key, Some(request.value))).collect();
-            settings.clone().change(changes, Arc::clone(&node))
+            settings.clone().change_and_push(changes, Arc::clone(&node))
         };
         let (settings, node) = (self.clone(), Arc::clone(shared));
         let reset = move |keys: Vec<String>| {
             let changes = keys.into_iter().map(|key| (key, None)).collect();
-            settings.clone().change(changes, Arc::clone(&node)).map(drop)
+            settings.clone().change_and_push(changes, Arc::clone(&node)).map(drop)
         };
         let changed = self.0.iter().filter(|slot| slot.may_be_changed()).map(|slot| slot.key.clone()).collect();
-        (!self.is_empty()).then(|| publisher.on_config_in_memory(changed, apply, reset))
+        let node = Arc::clone(shared);
+        let on_applied = move || node.set_settings_origin(SettingsOrigin::Cluster);
+        (!self.is_empty()).then(|| publisher.on_settings(changed, apply, reset, on_applied))
     }
 
     /// Starts the changes for which the OS has refused a thread. Their outcomes count as late.
@@ -87,20 +108,34 @@ impl Settings {
         }
     }
 
-    async fn change(self, changes: Vec<Change>, shared: Arc<Shared>) -> Vec<ConfigOutcome> {
-        let mut outcomes = Vec::with_capacity(changes.len());
-        for (key, value) in changes {
-            let outcome = match self.slot(&key) {
-                Some(slot) => slot.set(value, Arc::clone(&shared)).await,
-                None => ConfigOutcome::Rejected("the program has no such setting".into()),
-            };
-            if let ConfigOutcome::Rejected(error) | ConfigOutcome::Failed(error) = &outcome {
-                tracing::warn!(%key, %error, "cannot change a setting");
-            }
-            outcomes.push(outcome);
-        }
+    async fn change_and_push(self, changes: Vec<Change>, shared: Arc<Shared>) -> Vec<ConfigOutcome> {
+        let outcomes = self.change(changes, &shared).await;
         // Push first, so that a client that sees the outcome also sees the value. A failure is in the node's status.
         let _ = shared.request_push().await;
+        outcomes
+    }
+
+    /// Applies `changes` as a set. A rejected value is tried again after another was accepted, because its validator may
+    /// depend on that one.
+    async fn change(&self, changes: Vec<Change>, shared: &Arc<Shared>) -> Vec<ConfigOutcome> {
+        let mut outcomes = vec![ConfigOutcome::Rejected("the program has no such setting".into()); changes.len()];
+        let mut due: VecDeque<usize> = (0..changes.len()).collect();
+        let mut rejected = Vec::new();
+        while let Some(at) = due.pop_front() {
+            let (key, value) = &changes[at];
+            let Some(slot) = self.slot(key) else { continue };
+            outcomes[at] = slot.set(value.clone(), Arc::clone(shared)).await;
+            match outcomes[at] {
+                ConfigOutcome::Rejected(_) => rejected.push(at),
+                ConfigOutcome::Applied => due.extend(rejected.drain(..)),
+                ConfigOutcome::Failed(_) | ConfigOutcome::NeedsRestart => {}
+            }
+        }
+        for ((key, _), outcome) in changes.iter().zip(&outcomes) {
+            if let ConfigOutcome::Rejected(error) | ConfigOutcome::Failed(error) = outcome {
+                shared.set_setting_error(key, Some(error));
+            }
+        }
         outcomes
     }
 
@@ -114,6 +149,8 @@ struct Slot {
     key: String,
     control: Arc<dyn Control>,
     mailbox: Mutex<Mailbox>,
+    /// The highest change ID that the setting has received.
+    newest: AtomicU64,
 }
 
 #[derive(Default)]

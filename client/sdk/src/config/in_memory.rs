@@ -15,6 +15,14 @@ pub(crate) struct InMemory {
     pub(crate) changed: BTreeSet<String>,
     /// The lowest revision of a message that may be applied. An older one would bring back earlier values.
     pub(crate) revision: u64,
+    pub(crate) whole: Option<WholeMessages>,
+}
+
+/// For a handler that takes the values of a message together.
+pub(crate) struct WholeMessages {
+    /// The subscriber's lease. A message for another one lists another process's keys.
+    pub(crate) epoch: Option<u64>,
+    pub(crate) on_applied: Box<dyn Fn() + Send + Sync>,
 }
 
 impl InMemory {

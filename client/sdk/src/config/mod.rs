@@ -8,6 +8,7 @@
 mod deprecated;
 mod facts;
 mod in_memory;
+mod initial;
 mod push_request;
 mod reporter;
 mod subscriber;
@@ -25,7 +26,9 @@ use unum_proto::model::{Invalid, Row, TableSnapshot, Value};
 pub use self::deprecated::{Announcement, Announcements, Announcer, announcements};
 pub(crate) use self::facts::remove_facts;
 pub use self::facts::{SettingFacts, config_table_with_facts};
-pub(crate) use self::in_memory::{InMemory, Reset};
+pub(crate) use self::in_memory::{InMemory, Reset, WholeMessages};
+pub use self::initial::InitialSettings;
+pub(crate) use self::initial::opened;
 pub use self::push_request::{PushRequest, PushRequester, PushRequests, push_requests};
 pub use self::subscription::Subscription;
 pub use self::transactions::{ConfigTransactions, UnconfirmedChange};

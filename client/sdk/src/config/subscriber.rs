@@ -15,14 +15,12 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
-use unum_proto::model::{
-    ChangeId, ConfigOutcome, ConfigReport, ConfigValue, DesiredValue, FeatureLevel, ReportDetails,
-};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, FeatureLevel, ReportDetails};
 use unum_proto::pki::sealed_secret::OpeningKey;
 
 use super::reporter::{Report, Reporter};
 use super::transactions::Listed;
-use super::{ConfigRequest, ConfigUpdate, InMemory};
+use super::{ConfigRequest, ConfigUpdate, InMemory, WholeMessages, opened};
 use crate::Error;
 use crate::attempt::Attempt;
 use crate::backoff::Backoff;
@@ -160,11 +158,16 @@ impl Subscriber {
                 *revision = watch.revision;
                 listed.send_replace(Some(self.context.unconfirmed.clone()));
             }
+            let is_complete = watch.settled.is_some();
             if let Some((mut settled, in_memory)) = watch.settled.take().zip(self.in_memory.as_mut()) {
                 if watch.revision < in_memory.revision {
                     return Attempt::Retry(format!("{} is behind revision {}", endpoint.addr, in_memory.revision));
                 }
                 in_memory.revision = watch.revision;
+                let own_epoch = in_memory.whole.as_ref().and_then(|whole| whole.epoch);
+                if own_epoch.is_some_and(|own| watch.epoch > own) {
+                    continue;
+                }
                 let listed: BTreeSet<String> = values.iter().chain(&settled).map(|value| value.key.clone()).collect();
                 in_memory.reset_unlisted(&listed).await;
                 self.done.retain(|(_, key), _| listed.contains(key));
@@ -173,12 +176,16 @@ impl Subscriber {
                 settled.append(&mut values);
                 values = settled;
             }
-            for values in by_change(values) {
+            let batches = if self.whole().is_some() { vec![values] } else { by_change(values) };
+            for values in batches {
                 if let Err(error) = self.set(values).await {
                     // The reports are resent when a replica redelivers the values.
                     self.has_lost_reports = true;
                     return Attempt::Retry(format!("cannot report configuration outcomes: {error}"));
                 }
+            }
+            if let Some(whole) = self.whole().filter(|_| is_complete) {
+                (whole.on_applied)();
             }
             if std::mem::take(&mut self.is_unreadable) {
                 return Attempt::Retry(
@@ -189,7 +196,11 @@ impl Subscriber {
         }
     }
 
-    /// Applies one change's pending values as a batch, and retries failed ones with backoff.
+    fn whole(&self) -> Option<&WholeMessages> {
+        self.in_memory.as_ref()?.whole.as_ref()
+    }
+
+    /// Applies values as a batch, and retries failed ones with backoff.
     async fn set(&mut self, values: Vec<DesiredValue>) -> Result<(), Error> {
         let (known, mut open): (Vec<_>, Vec<_>) = values.into_iter().partition(|value| self.is_done(value));
         let known: Vec<_> = known.iter().filter_map(|value| self.report_of(value).cloned()).collect();
@@ -246,7 +257,7 @@ impl Subscriber {
         let (mut requests, mut reports) = (Vec::with_capacity(values.len()), Vec::with_capacity(values.len()));
         for DesiredValue { change, key, value, attempts } in values {
             let attempt = attempts + 1 + tried;
-            match self.opened(key, value) {
+            match opened(self.opening_key.as_ref(), &self.reporter.node, key, value) {
                 Ok(value) => requests.push(ConfigRequest { change: *change, key: key.clone(), value, attempt }),
                 Err(why) => {
                     let report = ConfigReport::new(*change, key.clone(), ConfigOutcome::Rejected(why), attempt);
@@ -290,17 +301,6 @@ impl Subscriber {
             self.done.insert((*change, key.clone()), report.clone());
         }
         reports
-    }
-
-    /// Returns the plaintext of a value, decrypting it if it is sealed.
-    fn opened(&self, key: &str, value: &ConfigValue) -> Result<String, String> {
-        match (value, &self.opening_key) {
-            (ConfigValue::Plain(text), _) => Ok(text.clone()),
-            (ConfigValue::Sealed(sealed), Some(own)) => {
-                own.open(&self.reporter.node, key, sealed).map_err(|error| error.to_string())
-            }
-            (ConfigValue::Sealed(_), None) => Err("the node has no key to decrypt secrets".to_owned()),
-        }
     }
 }
 

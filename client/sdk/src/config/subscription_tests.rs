@@ -74,7 +74,8 @@ impl Program {
             resets.send(format!("reset {}", keys.join(" "))).unwrap();
             std::future::ready(()).boxed()
         });
-        let in_memory = in_memory.map(|revision| InMemory { reset, changed: ["old".to_owned()].into(), revision });
+        let in_memory =
+            in_memory.map(|revision| InMemory { reset, changed: ["old".to_owned()].into(), revision, whole: None });
         let node = NodeKey::parse("test", "a").unwrap();
         let subscription =
             Subscription::start(endpoints.clone(), node, TIMEOUT, &Backoff::up_to(TIMEOUT), apply, in_memory);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use unum_proto::model::ChangeId;
+use unum_proto::model::{ChangeId, ClusterId};
 
 /// A request to change one setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,10 +34,19 @@ pub struct ConfigUpdate {
     /// Set if the value is unconfirmed. Only a [`ConfigTransactions`](super::ConfigTransactions) handler receives it,
     /// and must then list the change as [`UnconfirmedChange`](super::UnconfirmedChange).
     pub confirm_within: Option<Duration>,
+    /// The cluster that sent the value. Another cluster can reuse a change ID for a different change.
+    pub cluster: Option<ClusterId>,
 }
 
 impl From<ConfigRequest> for ConfigUpdate {
     fn from(request: ConfigRequest) -> Self {
-        Self { request, removes_override: false, undoes: None, may_be_unapplied: false, confirm_within: None }
+        Self {
+            request,
+            removes_override: false,
+            undoes: None,
+            may_be_unapplied: false,
+            confirm_within: None,
+            cluster: None,
+        }
     }
 }

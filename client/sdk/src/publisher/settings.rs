@@ -4,11 +4,19 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use unum_proto::wire;
 
 use super::Publisher;
+use crate::attempt::Time;
 use crate::config::{
-    ConfigOutcome, ConfigRequest, ConfigTransactions, ConfigUpdate, InMemory, ReportDetails, Reset, Subscription,
+    ConfigOutcome, ConfigRequest, ConfigTransactions, ConfigUpdate, InMemory, InitialSettings, ReportDetails, Reset,
+    Subscription, WholeMessages, opened,
 };
+use crate::retry::Repeat;
+use crate::transport::{self, Endpoint};
+use crate::{Error, retry};
+
+const MISSING_SECRET: &str = "the secret of the node's type was not encrypted for this node; run SET CONFIG again";
 
 impl Publisher {
     /// Subscribes to `SET CONFIG` changes for this node until the returned subscription is dropped.
@@ -91,8 +99,71 @@ impl Publisher {
         R: Fn(Vec<String>) -> ResetFut + Send + Sync + 'static,
         ResetFut: Future<Output = ()> + Send + 'static,
     {
-        let reset: Reset = Arc::new(move |keys| Box::pin(reset(keys)));
-        let in_memory = InMemory { reset, changed: changed.into_iter().collect(), revision: self.session.revision() };
+        self.subscribe_in_memory(changed, apply, Arc::new(move |keys| Box::pin(reset(keys))), None)
+    }
+
+    /// Like [`Publisher::on_config_in_memory`], for settings that depend on each other. `apply` receives the values of
+    /// all changes together, and `on_applied` is called whenever the node has caught up with the cluster.
+    ///
+    /// The subscription belongs to the present lease, so subscribe again after each registration.
+    #[must_use = "dropping it ends the subscription"]
+    pub fn on_settings<F, Fut, R, ResetFut>(
+        &self,
+        changed: Vec<String>,
+        apply: F,
+        reset: R,
+        on_applied: impl Fn() + Send + Sync + 'static,
+    ) -> Subscription
+    where
+        F: Fn(Vec<ConfigRequest>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
+        R: Fn(Vec<String>) -> ResetFut + Send + Sync + 'static,
+        ResetFut: Future<Output = ()> + Send + 'static,
+    {
+        let whole = WholeMessages { epoch: self.epoch, on_applied: Box::new(on_applied) };
+        self.subscribe_in_memory(changed, apply, Arc::new(move |keys| Box::pin(reset(keys))), Some(whole))
+    }
+
+    /// Reads the values with which a program should start if its settings live in memory. This needs no lease.
+    ///
+    /// # Errors
+    /// If no replica of version 0.5.0 or later answers in time, or the caller may not act as the node.
+    pub async fn read_settings(&self, keys: Vec<String>) -> Result<InitialSettings, Error> {
+        let node = &self.node.key;
+        let request = &wire::SettingsRequest { node: Some(node.into()), keys };
+        let attempt = |endpoint: Endpoint, time: Time| async move {
+            transport::read_settings(&endpoint, request.clone(), time.share).await
+        };
+        let reply = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await?;
+        // Without the key, each secret gets an error.
+        let opening_key = match self.endpoints.certificates() {
+            Some(certificates) => certificates.opening_key().await.ok(),
+            None => None,
+        };
+        let mut read = InitialSettings::default();
+        for wire::ConfigDesiredValue { key, value, .. } in reply.values {
+            match opened(opening_key.as_ref(), node, &key, &value.as_str().into()) {
+                Ok(value) => read.values.insert(key, value),
+                Err(why) => read.errors.insert(key, why),
+            };
+        }
+        read.errors.extend(reply.missing.into_iter().map(|key| (key, MISSING_SECRET.to_owned())));
+        Ok(read)
+    }
+
+    fn subscribe_in_memory<F, Fut>(
+        &self,
+        changed: Vec<String>,
+        apply: F,
+        reset: Reset,
+        whole: Option<WholeMessages>,
+    ) -> Subscription
+    where
+        F: Fn(Vec<ConfigRequest>) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
+    {
+        let in_memory =
+            InMemory { reset, changed: changed.into_iter().collect(), revision: self.session.revision(), whole };
         Subscription::start(
             self.endpoints.clone(),
             self.node.key.clone(),

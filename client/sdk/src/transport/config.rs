@@ -3,12 +3,14 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use tonic::Streaming;
+use tonic::{Code, Streaming};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{ChangeId, ConfigReports, DesiredValue, FeatureLevel, NodeKey, ReportDetails};
+use unum_proto::model::{ChangeId, ClusterId, ConfigReports, DesiredValue, FeatureLevel, NodeKey, ReportDetails};
+use unum_proto::net::connector::CLUSTER;
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::wire;
 use unum_proto::wire::config_client::ConfigClient;
+use unum_proto::wire::settings_client::SettingsClient;
 
 use super::Endpoint;
 use super::status::{late, no_answer, to_attempt};
@@ -23,6 +25,7 @@ pub(crate) struct ConfigContext {
     pub(crate) level: Option<FeatureLevel>,
     pub(crate) unconfirmed: Vec<ChangeId>,
     confirm_within: Duration,
+    cluster: Option<ClusterId>,
     /// By change and key.
     rollbacks: HashMap<(u64, String), Rollback>,
 }
@@ -35,7 +38,7 @@ struct Rollback {
 }
 
 impl ConfigContext {
-    fn of(message: &wire::ConfigDesired) -> Self {
+    fn of(message: &wire::ConfigDesired, cluster: Option<ClusterId>) -> Self {
         let rollbacks = message.values.iter().filter(|value| value.removes_override || value.undoes.is_some());
         let rollbacks = rollbacks.map(|value| {
             let wire::ConfigDesiredValue { change, removes_override, undoes, may_be_unapplied, .. } = *value;
@@ -45,6 +48,7 @@ impl ConfigContext {
             level: Some(FeatureLevel::new(message.feature_level)),
             unconfirmed: message.unconfirmed.iter().copied().map(ChangeId::from).collect(),
             confirm_within: Duration::from_secs(message.confirm_within_s.into()),
+            cluster,
             rollbacks: rollbacks.collect(),
         }
     }
@@ -53,7 +57,14 @@ impl ConfigContext {
         let rollback = self.rollbacks.get(&(u64::from(request.change), request.key.clone()));
         let Rollback { removes_override, undoes, may_be_unapplied } = rollback.copied().unwrap_or_default();
         let confirm_within = self.unconfirmed.contains(&request.change).then_some(self.confirm_within);
-        ConfigUpdate { request, removes_override, undoes: undoes.map(ChangeId::from), may_be_unapplied, confirm_within }
+        ConfigUpdate {
+            request,
+            removes_override,
+            undoes: undoes.map(ChangeId::from),
+            may_be_unapplied,
+            confirm_within,
+            cluster: self.cluster,
+        }
     }
 }
 
@@ -66,6 +77,9 @@ pub(crate) struct ConfigWatch {
     pub(crate) context: ConfigContext,
     /// The revision of the last message.
     pub(crate) revision: u64,
+    /// The epoch that the last message is meant for, or 0 if it is unknown.
+    pub(crate) epoch: u64,
+    cluster: Option<ClusterId>,
     /// The current values that the last message has besides the pending ones. `None` unless the replica sends them.
     pub(crate) settled: Option<Vec<DesiredValue>>,
 }
@@ -90,6 +104,8 @@ impl ConfigWatch {
             .map_err(|status| to_attempt(endpoint, &status))?;
         Ok(Self {
             endpoint: endpoint.clone(),
+            cluster: opened.metadata().get(CLUSTER).and_then(|id| id.to_str().ok()?.parse().ok()),
+            epoch: 0,
             desired: opened.into_inner(),
             context: ConfigContext::default(),
             revision: 0,
@@ -101,7 +117,8 @@ impl ConfigWatch {
     pub(crate) async fn next(&mut self) -> Result<Vec<DesiredValue>, Attempt> {
         let message = self.desired.message().await.map_err(|status| to_attempt(&self.endpoint, &status))?;
         let message = message.ok_or_else(|| Attempt::Retry(format!("{}: the stream ended", self.endpoint.addr)))?;
-        self.context = ConfigContext::of(&message);
+        self.context = ConfigContext::of(&message, self.cluster);
+        self.epoch = message.epoch;
         let decode = |values: Vec<wire::ConfigDesiredValue>| {
             let values = values.into_iter().map(DesiredValue::try_from).collect::<Result<Vec<_>, _>>();
             values.map_err(|invalid| Attempt::Final(Error::Protocol(format!("{}: {invalid}", self.endpoint.addr))))
@@ -109,6 +126,23 @@ impl ConfigWatch {
         let (values, settled) = (decode(message.values)?, decode(message.settled)?);
         (self.revision, self.settled) = (message.revision, message.complete.then_some(settled));
         Ok(values)
+    }
+}
+
+pub(crate) async fn read_settings(
+    endpoint: &Endpoint,
+    request: wire::SettingsRequest,
+    time: Duration,
+) -> Result<wire::SettingsReply, Attempt> {
+    let mut client = SettingsClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let read = tokio::time::timeout(time, client.read(request)).await;
+    match read.map_err(|_| Attempt::Retry(no_answer(endpoint, time)))? {
+        Ok(reply) => Ok(reply.into_inner()),
+        Err(status) if status.code() == Code::Unimplemented => Err(Attempt::Final(Error::Refused(format!(
+            "{} cannot read settings; use a replica with version 0.5.0 or later",
+            endpoint.addr
+        )))),
+        Err(status) => Err(to_attempt(endpoint, &status)),
     }
 }
 

@@ -44,7 +44,7 @@ mod wrong_port;
 #[cfg(feature = "full")]
 pub(crate) use access::{SigningRequest, certificate, token, token_request};
 pub(crate) use admin::{change, member_endpoints, status};
-pub(crate) use config::{ConfigContext, ConfigWatch, report_config};
+pub(crate) use config::{ConfigContext, ConfigWatch, read_settings, report_config};
 pub(crate) use dialer::Dialer;
 pub(crate) use endpoints::{Endpoint, Endpoints};
 #[cfg(feature = "full")]

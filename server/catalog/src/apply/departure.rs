@@ -1,9 +1,11 @@
 //! Node departure: marking nodes as down, removing them and garbage-collecting their records.
 
 use unum_proto::model::{NodeDescription, NodeKey};
+use unum_proto::stored::NodeEpoch;
 
 use super::Transition;
-use crate::{LivenessChange, NODES_MAX, Node, NodeStatus, State};
+use crate::config::{Exit, Removal};
+use crate::{LivenessChange, NODES_MAX, Node, NodeStatus, State, past};
 
 impl Transition<'_> {
     /// Marks a node as stale or down, unless it has pushed since. Returns whether its status changed.
@@ -33,14 +35,29 @@ impl Transition<'_> {
         match named.as_slice() {
             [] if if_exists => Ok(false),
             [] => Err(format!("unknown node {name}; see SELECT * FROM nodes")),
-            [node] => self.remove_node(node).map(|()| true),
+            [node] => self.remove_node(node, Removal::Final).map(|()| true),
             [first, second, ..] => {
                 Err(format!("{name} is ambiguous: it matches {first} and {second}; specify the node as type/id"))
             }
         }
     }
 
-    pub(super) fn remove_node(&mut self, key: &NodeKey) -> Result<(), String> {
+    /// Removes a node that has stopped pushing, unless it is back.
+    pub(crate) fn remove_abandoned(&mut self, node: &NodeEpoch) -> Result<(), String> {
+        let (key, epoch) = past::parse(node).ok_or("invalid node name")?;
+        let is_silent = self
+            .state
+            .nodes
+            .get(&key)
+            .is_some_and(|node| node.epoch == epoch && matches!(node.status, NodeStatus::Stale | NodeStatus::Down));
+        if !is_silent {
+            return Err(format!("node {key} has pushed again, or was removed"));
+        }
+        self.record_exit(&key, epoch, Exit::Abrupt);
+        self.remove_node(&key, Removal::Abandoned)
+    }
+
+    pub(super) fn remove_node(&mut self, key: &NodeKey, removal: Removal) -> Result<(), String> {
         if !self.state.is_there(key) && self.state.publishers.contains_key(key) {
             self.remove_publisher(key);
             self.forget_sealing_key(key);
@@ -55,6 +72,7 @@ impl Transition<'_> {
             if self.state.is_audit_log(key, &name) {
                 continue;
             }
+            self.put_omitted_columns(key, &name, Vec::new());
             let pieces = self.take_pieces(key, &name);
             pieces.iter().for_each(|pieces| self.forget_pieces(pieces));
             let table = self.table_mut(&name);
@@ -64,7 +82,7 @@ impl Transition<'_> {
         }
         self.abandon_all(|node, _| node == key);
         self.invalidate_columns(key);
-        self.config_node_removed(key);
+        self.config_node_removed(key, removal);
         self.remove_publisher(key);
         let repeated = Vec::new();
         self.put_node(Node { status: NodeStatus::Removed, status_since_us: self.at_us, repeated, ..node });
@@ -76,7 +94,8 @@ impl Transition<'_> {
         if self.state.last_epoch(&key) != epoch {
             return false;
         }
-        if self.remove_node(&key).is_err() {
+        self.record_exit(&key, epoch, Exit::Announced);
+        if self.remove_node(&key, Removal::Final).is_err() {
             // A retry finds the tombstone.
             return self.state.nodes.contains_key(&key);
         }
@@ -110,7 +129,7 @@ impl Transition<'_> {
         for key in nodes {
             let node = self.state.nodes.get(key);
             let is_due = node.is_some_and(|node| node.status == NodeStatus::Down && node.status_since_us <= before_us);
-            if is_due && self.remove_node(key).is_ok() {
+            if is_due && self.remove_node(key, Removal::Final).is_ok() {
                 self.forget(key);
                 gone += 1;
             }
@@ -125,7 +144,8 @@ impl Transition<'_> {
         }
     }
 
-    fn forget(&mut self, key: &NodeKey) {
+    pub(crate) fn forget(&mut self, key: &NodeKey) {
+        self.config_node_forgotten(key);
         self.state.remove_refusals(key);
         let forgotten = self.state.set_node(key, None);
         self.state.replaced(forgotten.map(|node| node.part()), None);

@@ -8,7 +8,7 @@ use crate::Hashed;
 use crate::change::Changed;
 
 impl Transition<'_> {
-    /// Raises the level. Existing records are not converted.
+    /// Raises the level. Only level 5 converts existing records.
     pub(super) fn set_level(&mut self, level: FeatureLevel) -> Changed {
         if level <= self.state.level() {
             return Changed::Nothing;
@@ -17,6 +17,9 @@ impl Transition<'_> {
         let added = record.part();
         let before = self.state.level.replace(record);
         self.state.replaced(before.map(|before| before.part()), Some(added));
+        if level == FeatureLevel::V5 {
+            self.convert_config_to_level_5();
+        }
         Changed::Made
     }
 }

@@ -42,6 +42,7 @@ use unum_proto::model::{NodeKey, TableName};
 pub use self::affected::Affected;
 pub(super) use self::alter_table::ResendScope;
 pub(super) use self::transition::Transition;
+use crate::config::Removal;
 use crate::encoding::state_hash::Part;
 use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
 
@@ -121,7 +122,7 @@ impl State {
                 let changed = silences.iter().filter(|silence| transition.silence(silence));
                 Outcome::Silences { changed: changed.count() as u32 }
             }
-            Command::RemoveNode { node, .. } => Outcome::NodeRemoved(transition.remove_node(&node)),
+            Command::RemoveNode { node, .. } => Outcome::NodeRemoved(transition.remove_node(&node, Removal::Final)),
             Command::Register { registration, .. } => Outcome::Registered(transition.register(registration)),
             Command::Release { node, epoch, .. } => Outcome::Released(transition.release(&node, epoch)),
             Command::RemoveOwnNode { node, epoch, .. } => Outcome::Released(transition.remove_own_node(node, epoch)),
@@ -178,6 +179,13 @@ impl State {
     pub(super) fn replaced(&mut self, removed: Option<Part>, added: Option<Part>) {
         self.whole += added.unwrap_or_default();
         self.whole -= removed.unwrap_or_default();
+    }
+
+    /// Like [`State::replaced`], for a record of a configuration change.
+    pub(super) fn replaced_in_change(&mut self, removed: Option<Part>, added: Option<Part>) {
+        self.replaced(removed, added);
+        self.sizes.changes += added.unwrap_or_default().bytes;
+        self.sizes.changes -= removed.unwrap_or_default().bytes;
     }
 
     /// The tables that a node has rows in.

@@ -12,6 +12,7 @@ use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;
 use super::rows::Placed;
+use crate::config::Exit;
 use crate::refusal::{as_text, is_mark, refusal};
 use crate::state::{NODES_MAX, TABLES_MAX, TABLES_PER_NODE_MAX};
 use crate::{Deltas, Hashed, KnownSchema, Node, NodeStatus, StampedPush, State, StoredRows, Table, invariants};
@@ -81,6 +82,8 @@ impl Transition<'_> {
             refused: push.refused,
             repeated: self.state.repeated_with(previous, &push.unchanged, visible, self.at_us),
         };
+        let predecessor = previous.filter(|previous| previous.epoch != node.epoch);
+        let predecessor = predecessor.and_then(|old| Some((old.epoch, self.state.process_started_at_us(&key)?)));
         let marks = self.state.marks_after(&node, previous, &refused, updated);
         node.refused.extend(marks);
         if !planted(Bug::DropDedup) && !planted(Bug::AcceptOldEpoch) {
@@ -104,6 +107,11 @@ impl Transition<'_> {
             self.replace_rows(&key, &name, placed);
         }
         push.unchanged.iter().for_each(|unchanged| self.repeat_rows(&key, &unchanged.table));
+        if let Some((epoch, started_at_us)) = predecessor
+            && self.state.process_started_at_us(&key).is_some_and(|at_us| at_us != started_at_us)
+        {
+            self.record_exit(&key, epoch, Exit::Abrupt);
+        }
         PushOutcome::Accepted { revision: self.state.revision, duplicate: false, refused, notes: Vec::new() }
     }
 
@@ -134,6 +142,9 @@ impl Transition<'_> {
             table.columnar.redrawn();
         }
         let TableSnapshot { schema: of_push, rows, collected_at_us, placement } = pushed;
+        if !rows.is_empty() && placement.is_visible() && placement.added.is_none() {
+            self.record_omitted_columns(node, &of_push);
+        }
         let schema = &self.state.tables[&name].schema;
         let rows = align(schema, &of_push, &rows);
         let fit = invariants::rows_fit(schema, rows.refs().map(Into::into));
@@ -169,6 +180,9 @@ impl State {
             return Some(PushOutcome::Refused { message });
         }
         let Some(node) = known else {
+            if self.fences.epoch_of(key).is_some_and(|epoch| push.epoch <= epoch) {
+                return Some(removed(push));
+            }
             let full = self.nodes.len() >= NODES_MAX && self.oldest_removed().is_none();
             return full.then(|| PushOutcome::Refused {
                 message: format!("cannot add node {key}; the limit is {NODES_MAX} nodes: remove unused nodes"),
@@ -187,13 +201,7 @@ impl State {
             });
         }
         if push.epoch == node.epoch && node.status == NodeStatus::Removed {
-            return Some(PushOutcome::Refused {
-                message: format!(
-                    "node {key} was removed, and this push has the epoch {} of that time; \
-                     restart its agent, which gives it a new epoch",
-                    push.epoch,
-                ),
-            });
+            return Some(removed(push));
         }
         if push.epoch > node.epoch || push.sequence > node.sequence || planted(Bug::DropDedup) {
             return None;
@@ -302,6 +310,14 @@ impl State {
             Some(known) => known.schema.grown(self, pushed, node, at_us),
         }
     }
+}
+
+fn removed(push: &Push) -> PushOutcome {
+    let message = format!(
+        "node {} was removed, and this push has the epoch {} of that time; restart its agent, which gives it a new epoch",
+        push.node.key, push.epoch,
+    );
+    PushOutcome::Refused { message }
 }
 
 /// Rows in the table's column order, without trailing NULLs. Columns that the node did not push are NULL.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use unum_proto::model::{NodeKey, NotRegistered, Registered, Registration};
 
 use super::Transition;
+use crate::config::Exit;
 use crate::publisher::{Publisher, Rival};
 use crate::state::NODES_MAX;
 use crate::{Hashed, NodeStatus, State};
@@ -51,6 +52,11 @@ impl Transition<'_> {
             return Err(NotRegistered::Held(message));
         };
         let epoch = above.max(self.state.revision);
+        if let Some(ended) =
+            self.state.publishers.get(&node).filter(|old| !old.released && !old.instance.is_same(&instance))
+        {
+            self.record_exit(&node, ended.epoch, Exit::Abrupt);
+        }
         self.abandon_all(|owner, _| *owner == node);
         let publisher = Publisher { epoch, instance, since_us: self.at_us, released: false, rival: None };
         self.put_publisher(node, publisher);
@@ -63,6 +69,7 @@ impl Transition<'_> {
             Some(publisher) if publisher.epoch == epoch => {
                 let released = Publisher { released: true, rival: None, ..publisher.value().clone() };
                 self.put_publisher(node.clone(), released);
+                self.record_exit(node, epoch, Exit::Announced);
                 self.abandon_all(|owner, _| owner == node);
                 true
             }
@@ -78,7 +85,7 @@ impl Transition<'_> {
     }
 
     /// Deletes the lease on a node name.
-    pub(super) fn remove_publisher(&mut self, node: &NodeKey) {
+    pub(crate) fn remove_publisher(&mut self, node: &NodeKey) {
         if let Some(removed) = self.state.publishers.remove(node) {
             self.state.replaced(Some(removed.part()), None);
         }

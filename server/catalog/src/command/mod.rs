@@ -371,6 +371,9 @@ impl Command {
             Self::StoredChange { change: ChangeKind::CreateCollector(_) | ChangeKind::DropCollector(_), .. } => {
                 current.require(FeatureLevel::V4, crate::collectors::FEATURE)
             }
+            Self::StoredChange { change: ChangeKind::Prune(_) | ChangeKind::RemoveAbandoned(_), .. } => {
+                current.require(FeatureLevel::V5, "this garbage collection")
+            }
             Self::DetailedReports { details, .. } => {
                 current.require(crate::config::level_of_reports(details), "detailed configuration reports")
             }

@@ -9,7 +9,7 @@ use super::access::{by, create, grant, select};
 use super::pushes::one;
 use super::recorder::{Recorder, Workload, node};
 use crate::rbac::{self, ActiveRoles, Privilege, Scope, TableVisibility};
-use crate::{Command, NodeStatus, Record, StampedPush, State};
+use crate::{Command, NodeStatus, StampedPush, State};
 
 pub(super) const WORKLOADS: &[Workload] = &[results, staleness, limits, privileges];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_names, too_many_nodes_for_one_run];
@@ -60,8 +60,8 @@ fn results(log: &mut Recorder) {
     log.push("late", once.clone());
     assert_eq!(publishers(log), ["b"]);
 
-    let records = log.state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
-    let restored = State::restore(log.state.revision, records).unwrap();
+    let records = log.state.encoded_records();
+    let restored = State::decode(log.state.revision, records).unwrap();
     assert_eq!((restored.hash(), restored.collectors().count()), (log.state.hash(), 1));
 
     log.statement(removal("c"));

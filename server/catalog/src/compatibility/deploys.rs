@@ -20,15 +20,15 @@ pub(super) const LARGE_WORKLOADS: &[Workload] = &[old_enforced_change];
 const STEPS: usize = 700;
 
 /// The number of choices made so far.
-struct Choices(u64);
+pub(super) struct Choices(pub(super) u64);
 
 impl Choices {
-    fn below(&mut self, count: usize) -> usize {
+    pub(super) fn below(&mut self, count: usize) -> usize {
         self.0 += 1;
         (xxh3_64(&self.0.to_le_bytes()) % count as u64) as usize
     }
 
-    fn one_of<T: Clone>(&mut self, items: &[T]) -> T {
+    pub(super) fn one_of<T: Clone>(&mut self, items: &[T]) -> T {
         items[self.below(items.len())].clone()
     }
 }

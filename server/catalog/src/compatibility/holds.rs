@@ -19,8 +19,8 @@ fn newest() -> Recorder {
 /// Holds the changes, and rebuilds the state from its records, as a restore does.
 fn restore(log: &mut Recorder) -> Vec<ChangeId> {
     let held = log.state.hold_config_changes(0);
-    let records = log.state.records().map(|(key, record)| (key, record.to_owned()));
-    let restored = State::restore(log.state.revision, records).unwrap();
+    let records = log.state.encoded_records();
+    let restored = State::decode(log.state.revision, records).unwrap();
     assert_eq!(restored.hash(), log.state.hash());
     log.state = restored;
     held

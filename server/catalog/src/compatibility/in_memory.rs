@@ -44,8 +44,8 @@ fn set(log: &mut Recorder, ids: &[&str], value: &str, canaries: Option<u32>) -> 
 
 /// The value that a node is sent, which must not depend on whether the state was restored.
 fn current(log: &Recorder, id: &str) -> Option<String> {
-    let records = log.state.records().map(|(key, record)| (key, record.to_owned()));
-    let mut values = State::restore(log.state.revision, records).unwrap().current_values(&node(id));
+    let records = log.state.encoded_records();
+    let mut values = State::decode(log.state.revision, records).unwrap().current_values(&node(id));
     assert_eq!(values, log.state.current_values(&node(id)));
     values.pop().map(|desired| desired.value.into())
 }

@@ -9,6 +9,7 @@ mod config;
 mod confirmations;
 mod deltas;
 mod deploys;
+mod fleet;
 mod history;
 mod holds;
 mod in_memory;
@@ -16,6 +17,8 @@ mod pushes;
 mod recorder;
 mod rollouts;
 mod rules;
+mod service_model;
+mod services;
 mod statements;
 mod transactions;
 
@@ -81,6 +84,8 @@ fn protobuf_workloads() -> Vec<Workload> {
         confirmations::WORKLOADS,
         collectors::WORKLOADS,
         deploys::WORKLOADS,
+        services::WORKLOADS,
+        service_model::WORKLOADS,
     ]
     .concat()
 }

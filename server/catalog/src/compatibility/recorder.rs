@@ -13,17 +13,17 @@ pub(super) type Workload = fn(&mut Recorder);
 #[derive(Default)]
 pub(super) struct Recorder {
     pub state: State,
-    lines: String,
+    /// `None` if the commands are only applied.
+    lines: Option<String>,
 }
 
 pub(super) fn record(workloads: &[Workload]) -> String {
-    let mut recorder = Recorder::default();
+    let mut recorder = Recorder { lines: Some(String::new()), ..Recorder::default() };
     for workload in workloads {
-        recorder.state = State::default();
-        recorder.finalize();
+        recorder.restart_at(FeatureLevel::NEWEST);
         workload(&mut recorder);
     }
-    recorder.lines
+    recorder.lines.unwrap()
 }
 
 pub(super) fn node(id: &str) -> NodeKey {
@@ -38,6 +38,26 @@ pub(super) fn table(name: &str, columns: &[&str], rows: Vec<Row>) -> TableSnapsh
 }
 
 impl Recorder {
+    pub(super) fn unrecorded(level: FeatureLevel) -> Self {
+        let mut recorder = Self::default();
+        recorder.raise_to(level);
+        recorder
+    }
+
+    /// Continues with an empty catalog.
+    pub(super) fn restart_at(&mut self, level: FeatureLevel) {
+        self.state = State::default();
+        self.raise_to(level);
+    }
+
+    /// Continues as a new leader that has installed a snapshot.
+    pub(super) fn restore(&mut self) {
+        let restored = State::decode(self.state.revision, self.state.encoded_records()).unwrap();
+        assert_eq!((restored.hash(), restored.charged_bytes()), (self.state.hash(), self.state.charged_bytes()));
+        assert!(restored.has_level_4_rules() || restored.config.open == self.state.config.open);
+        self.state = restored;
+    }
+
     /// The time of the next entry: one second per revision.
     pub(super) fn now_us(&self) -> i64 {
         (self.state.revision as i64 + 1) * 1_000_000
@@ -46,16 +66,26 @@ impl Recorder {
     pub(super) fn entry(&mut self, entry: &[u8]) {
         let revision = self.state.revision + 1;
         let outcome = self.state.apply_entry(revision, entry).unwrap().outcome.encode();
-        self.lines += &format!("{revision}\t{}\t{:016x}\t{}\n", hex(entry), self.state.hash(), hex(&outcome));
+        if let Some(lines) = &mut self.lines {
+            *lines += &format!("{revision}\t{}\t{:016x}\t{}\n", hex(entry), self.state.hash(), hex(&outcome));
+        }
     }
 
     pub(super) fn apply(&mut self, command: Command) {
-        self.entry(&command.stamped(self.now_us()).encode().unwrap());
+        let command = command.stamped(self.now_us());
+        match self.lines {
+            Some(_) => self.entry(&command.encode().unwrap()),
+            None => drop(self.state.apply(self.state.revision + 1, command)),
+        }
     }
 
     /// Raises the feature level to the newest.
     pub(super) fn finalize(&mut self) {
-        for level in self.state.level().get() + 1..=FeatureLevel::NEWEST.get() {
+        self.raise_to(FeatureLevel::NEWEST);
+    }
+
+    fn raise_to(&mut self, level: FeatureLevel) {
+        for level in self.state.level().get() + 1..=level.get() {
             self.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::new(level) });
         }
     }

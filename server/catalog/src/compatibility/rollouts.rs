@@ -36,8 +36,8 @@ pub(super) fn steps(log: &mut Recorder, id: ChangeId, actions: &[RolloutAction])
         let step = RolloutStep { change: id.into(), version, action: (*action).into(), ..RolloutStep::default() };
         (0..2).for_each(|_| log.statement(Kind::StepRollout(step.clone())));
     }
-    let records = log.state.records().map(|(key, record)| (key, record.to_owned()));
-    assert_eq!(State::restore(log.state.revision, records).unwrap().hash(), log.state.hash());
+    let records = log.state.encoded_records();
+    assert_eq!(State::decode(log.state.revision, records).unwrap().hash(), log.state.hash());
 }
 
 /// The values that nodes are asked to set, as `id=value`.

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::secrets::is_secret_value_in_apply;
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigType, ConfigValue, FeatureLevel, MASK, NodeKey};
-use unum_proto::stored::{RolloutState, TargetDetails};
+use unum_proto::stored::{RolloutState, TypeValueState};
 
 use super::database::Database;
-use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Desired, Kind, Phase, Setting, Target, TargetState};
+use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Desired, Phase, Setting, Target, TargetState};
 use super::rows::{ConfigRow, config_row, setting_facts};
 use super::{CHANGES_MAX, LEVEL_4_TARGETS_MAX, TARGETS_MAX};
 use crate::apply::Transition;
@@ -106,8 +106,33 @@ pub enum ConfigRefusal {
     Refused(String),
 }
 
-fn refused<T>(why: String) -> Result<T, ConfigRefusal> {
+pub(super) fn refused<T>(why: String) -> Result<T, ConfigRefusal> {
     Err(ConfigRefusal::Refused(why))
+}
+
+pub(super) fn too_many_changes<T>() -> Result<T, ConfigRefusal> {
+    refused(format!(
+        "the limit of {CHANGES_MAX} changes in progress has been reached; find them in config_changes and cancel some \
+         with CANCEL CHANGE"
+    ))
+}
+
+pub(super) fn set_by_later_change<T>(later: ChangeId, Setting { node, key }: &Setting) -> Result<T, ConfigRefusal> {
+    refused(format!("a later change ({later}) also set {key} of node {node}; roll back that change first"))
+}
+
+pub(super) fn unknown_former_value<T>(of: ChangeId, key: &str, holder: &str) -> Result<T, ConfigRefusal> {
+    refused(format!("the value of {key} on {holder} before change {of} is unknown; set it with SET CONFIG"))
+}
+
+impl State {
+    pub(super) fn check_not_open(&self, setting: &Setting) -> Result<(), ConfigRefusal> {
+        let Setting { node, key } = setting;
+        let Some(other) = self.config.open.get(setting) else { return Ok(()) };
+        refused(format!(
+            "change {other} is in progress and also sets {key} of node {node}; wait for it or run CANCEL CHANGE {other}"
+        ))
+    }
 }
 
 /// Validates a value against the type that its node declared. The error message masks secrets.
@@ -133,97 +158,22 @@ impl Transition<'_> {
         if let Some(change) = self.state.config.by_change_key.get(&proposal.change_key) {
             return Ok(ConfigDone { change: *change, duplicate: true });
         }
-        // Work on a copy, so that a rejection midway leaves the state unchanged.
+        self.atomically(|draft| match draft.state.has_level_4_rules() {
+            true => draft.begin_at_level_4(proposal),
+            false => draft.begin(proposal),
+        })
+    }
+
+    /// Works on a copy, so that a rejection midway leaves the state unchanged.
+    pub(super) fn atomically<T, E>(&mut self, edit: impl FnOnce(&mut Transition<'_>) -> Result<T, E>) -> Result<T, E> {
         let mut drafted = self.state.clone();
-        let mut draft = Transition { state: &mut drafted, at_us: self.at_us, by: None, affected: &mut *self.affected };
-        let done = draft.begin(proposal)?;
+        let done = edit(&mut Transition { state: &mut drafted, at_us: self.at_us, by: None, affected: self.affected })?;
         *self.state = drafted;
         Ok(done)
     }
 
-    fn begin(&mut self, proposal: ConfigProposal) -> Result<ConfigDone, ConfigRefusal> {
-        let ConfigProposal { change_key, who, host, statement, wish } = proposal;
-        let (id, is_for_types) = (ChangeId::from(self.state.revision), wish.is_for_types());
-        let ends_rollout = matches!(wish, ConfigIntent::Rollback { of } if self.state.active_rollout(of).is_some());
-        // Rolling back a rollout must never be rejected, so the rollback may exceed `CHANGES_MAX`.
-        self.make_room().or_else(|full| if ends_rollout { Ok(()) } else { Err(full) })?;
-        let (kind, canaries, enforce, mut targets) = match wish {
-            ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce } => {
-                // In a large fleet, some node's settings are always changing. A selection by type does not depend on
-                // their values.
-                let has_moved = self.state.config.version != seen;
-                if has_moved && !(is_for_types && self.state.level() >= FeatureLevel::V4) {
-                    return Err(ConfigRefusal::Moved);
-                }
-                (Kind::Set, canaries, enforce, self.targets_of(assignments, if_revision, has_moved)?)
-            }
-            ConfigIntent::Rollback { of } if ends_rollout => {
-                let values = self.values_to_restore(of);
-                self.cancel(of, &format!("change {id} rolled it back"))?;
-                self.end_rollout(of, RolloutState::RolledBack, Some(id));
-                (Kind::Rollback { of }, None, false, self.restoring_targets(values))
-            }
-            ConfigIntent::Rollback { of } => {
-                self.cancel(of, &format!("change {id} rolled it back"))?;
-                (Kind::Rollback { of }, None, false, self.former_values(of)?)
-            }
-        };
-        if !ends_rollout {
-            self.check(&targets)?;
-        }
-        let phase = self.choose_canaries(&mut targets, canaries);
-        let change = ConfigChange { change_key, who, host, at_us: self.at_us, statement, kind, phase, enforce };
-        self.put_config(ConfigRecordKey::Change(id), Some(ConfigRecord::Change(change)));
-        for (setting, target) in targets {
-            if let Kind::Rollback { of } = kind {
-                let details = self.state.rollback_details(of, &setting, &target);
-                self.put_details(id, &setting, details);
-            }
-            if target.state == TargetState::Pending {
-                self.set_desired(id, &setting, target.value.clone());
-            }
-            self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
-        }
-        self.record_type_values(id, kind, is_for_types);
-        Ok(ConfigDone { change: id, duplicate: false })
-    }
-
-    /// Evicts the oldest finished change if the limit is reached. Changes that new nodes inherit go last.
-    fn make_room(&mut self) -> Result<(), ConfigRefusal> {
-        if self.state.config.changes.len() < CHANGES_MAX {
-            return Ok(());
-        }
-        let is_open = |id: &ChangeId| {
-            self.state
-                .config
-                .targets
-                .get(id)
-                .is_some_and(|targets| targets.values().any(|target| target.state.is_open()))
-                || self.state.active_rollout(*id).is_some()
-        };
-        let retained = self.state.retained_changes();
-        let first = |skipped: &BTreeSet<ChangeId>| {
-            self.state.config.changes.keys().copied().find(|id| !skipped.contains(id) && !is_open(id))
-        };
-        let Some(oldest) = first(&retained).or_else(|| first(&BTreeSet::new())) else {
-            return refused(format!(
-                "the limit of {CHANGES_MAX} changes in progress has been reached; find them in config_changes \
-                 and cancel some with CANCEL CHANGE"
-            ));
-        };
-        let settings: Vec<Setting> =
-            self.state.config.targets.get(&oldest).iter().flat_map(|targets| targets.keys().cloned()).collect();
-        for setting in settings {
-            self.put_details(oldest, &setting, TargetDetails::default());
-            self.put_config(ConfigRecordKey::Target(oldest, setting), None);
-        }
-        self.put_config(ConfigRecordKey::Change(oldest), None);
-        self.put_rollout(oldest.into(), None);
-        Ok(())
-    }
-
     /// `has_moved` tells that some node's settings changed after the nodes were resolved.
-    fn targets_of(
+    pub(super) fn targets_of(
         &self,
         assignments: Vec<Assignment>,
         if_revision: Option<u64>,
@@ -271,7 +221,7 @@ impl Transition<'_> {
 
     pub(super) fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {
         // A node that already has the value is done, unless a different value is currently desired.
-        let wanted = self.state.config.desired_of(setting);
+        let wanted = self.state.desired_value(setting);
         // Compare database settings as text, because each database defines its own units: in Redis, `1g` is not
         // 1073741824.
         let is_database = Database::in_apply(self.state, &setting.node).is_some();
@@ -296,7 +246,7 @@ impl Transition<'_> {
             attempts: 0,
             reported_at_us: None,
             reported_at: None,
-            before: wanted.map(|wanted| wanted.as_ref().clone()),
+            before: self.state.config.desired_of(setting).map(|own| Desired::clone(own)),
         }
     }
 
@@ -309,17 +259,18 @@ impl Transition<'_> {
 
     /// The revision at which a setting's published or desired value last changed.
     fn changed_at(&self, setting: &Setting) -> Option<u64> {
-        let wanted = self.state.config.desired_of(setting).map(|wanted| wanted.revision);
+        let wanted = self.state.desired_value(setting).map(|wanted| wanted.revision);
         let was = self.state.config.last_span(&setting.node, &setting.key).map(|(_, span)| span.until);
         wanted.max(was)
     }
 
-    /// The values that a change's settings had before it.
-    fn former_values(&self, of: ChangeId) -> Result<BTreeMap<Setting, Target>, ConfigRefusal> {
+    /// The values that a change's settings had before it, except on the nodes of services.
+    pub(super) fn former_values(&self, of: ChangeId) -> Result<BTreeMap<Setting, Target>, ConfigRefusal> {
         let mut targets = BTreeMap::new();
         for (setting, target) in self.state.config.targets.get(&of).into_iter().flatten() {
             let is_unreported = matches!(target.state, TargetState::Cancelled(_)) && target.attempts == 0;
-            if is_unreported && !self.state.is_in_doubt(of, setting, target) {
+            if self.state.follows_type(&setting.node) || (is_unreported && !self.state.is_in_doubt(of, setting, target))
+            {
                 continue;
             }
             // Skip nodes and keys that no longer exist.
@@ -327,20 +278,12 @@ impl Transition<'_> {
             if let Some(wanted) = self.state.config.desired_of(setting)
                 && wanted.change > of
             {
-                return refused(format!(
-                    "a later change ({}) also set {} of node {}; roll back that change first",
-                    wanted.change, setting.key, setting.node,
-                ));
+                return set_by_later_change(wanted.change, setting);
             }
             let former = match (&target.before, &target.old) {
                 (Some(before), _) if !self.state.was_replaced(of, setting, before, &row) => before.value.clone(),
                 (_, Some(old)) if old != MASK => old.as_str().into(),
-                _ => {
-                    return refused(format!(
-                        "the value of {} on node {} before change {of} is unknown; set it with SET CONFIG",
-                        setting.key, setting.node,
-                    ));
-                }
+                _ => return unknown_former_value(of, &setting.key, &format!("node {}", setting.node)),
             };
             let is_bare = former.plain().is_some_and(|value| row.secret || self.looks_secret(setting, value));
             if is_bare && self.state.config.sealing_keys.contains_key(&setting.node) {
@@ -359,34 +302,26 @@ impl Transition<'_> {
             }
             targets.insert(setting.clone(), target);
         }
-        match targets.is_empty() && !self.state.is_inherited(of) {
-            true => refused(format!("change {of} has nothing to roll back")),
-            false => Ok(targets),
-        }
+        Ok(targets)
     }
 
     /// Rejects targets with a removed node, an invalid value or another change in progress.
-    fn check(&self, targets: &BTreeMap<Setting, Target>) -> Result<(), ConfigRefusal> {
+    pub(super) fn check(&self, targets: &BTreeMap<Setting, Target>) -> Result<(), ConfigRefusal> {
         for (setting, target) in targets {
-            let Setting { node, key } = setting;
+            let node = &setting.node;
             if self.state.nodes.get(node).is_none_or(|node| node.status == NodeStatus::Removed) {
                 return refused(format!("node {node} was removed"));
             }
             if let Some(value) = target.value.plain() {
                 check_type(self.state, setting, value, target.secret).map_err(ConfigRefusal::Refused)?;
             }
-            if let Some(other) = self.state.config.open.get(setting) {
-                return refused(format!(
-                    "change {other} is in progress and also sets {key} of node {node}; wait for it or run \
-                     CANCEL CHANGE {other}"
-                ));
-            }
+            self.state.check_not_open(setting)?;
         }
         Ok(())
     }
 
     /// Holds back the targets of all but the first `canaries` nodes, and returns the initial phase.
-    fn choose_canaries(&self, targets: &mut BTreeMap<Setting, Target>, canaries: Option<u32>) -> Phase {
+    pub(super) fn choose_canaries(&self, targets: &mut BTreeMap<Setting, Target>, canaries: Option<u32>) -> Phase {
         let Some(canaries) = canaries else { return Phase::Running };
         let nodes: BTreeSet<NodeKey> = targets.keys().map(|setting| setting.node.clone()).collect();
         let first: BTreeSet<&NodeKey> = nodes.iter().take(canaries as usize).collect();
@@ -401,7 +336,14 @@ impl Transition<'_> {
         }
     }
 
+    /// Makes `value` the node's own, unless the node shares it with its type.
     pub(super) fn set_desired(&mut self, change: ChangeId, setting: &Setting, value: ConfigValue) {
+        self.end_reapplication(setting);
+        let of_type = self.state.type_value(&setting.type_key(), change);
+        let is_shared = of_type.is_some_and(|one| one.value.is_some() && one.state() == TypeValueState::Desired);
+        if is_shared && self.state.follows_type(&setting.node) {
+            return;
+        }
         let desired = Desired { value, change, revision: self.state.revision };
         self.put_config(ConfigRecordKey::Desired(setting.clone()), Some(ConfigRecord::Desired(desired)));
     }
@@ -442,7 +384,7 @@ impl Transition<'_> {
         }
     }
 
-    fn known(&self, id: ChangeId) -> Result<ConfigChange, ConfigRefusal> {
+    pub(super) fn known(&self, id: ChangeId) -> Result<ConfigChange, ConfigRefusal> {
         match self.state.config.changes.get(&id) {
             Some(change) => Ok(change.as_ref().clone()),
             None => refused(format!("unknown change {id}; see SELECT * FROM config_changes")),
@@ -456,7 +398,7 @@ impl Transition<'_> {
     }
 
     /// Cancels a change's open targets.
-    fn cancel(&mut self, id: ChangeId, why: &str) -> Result<(), ConfigRefusal> {
+    pub(super) fn cancel(&mut self, id: ChangeId, why: &str) -> Result<(), ConfigRefusal> {
         let change = self.known(id)?;
         let open = self.targets_in(id, TargetState::is_open);
         if open.is_empty() {
@@ -469,19 +411,28 @@ impl Transition<'_> {
             };
         }
         for (setting, target) in open {
-            if target.state == TargetState::Pending && self.state.is_transactional(&setting) {
-                self.edit_details(id, &setting, |details| details.was_pending = true);
-            }
-            self.cancel_target(id, setting, target, why);
+            self.cancel_open_target(id, setting, target, why);
         }
         let change = ConfigChange { phase: Phase::Cancelled, ..change };
         self.put_config(ConfigRecordKey::Change(id), Some(ConfigRecord::Change(change)));
         Ok(())
     }
 
+    /// Cancels a target that its node may be applying.
+    pub(super) fn cancel_open_target(&mut self, id: ChangeId, setting: Setting, target: Target, why: &str) {
+        if target.state == TargetState::Pending && self.state.is_transactional(&setting) {
+            self.edit_details(id, &setting, |details| details.was_pending = true);
+        }
+        self.cancel_target(id, setting, target, why);
+    }
+
     /// Cancels one target and restores the previous desired value.
     pub(super) fn cancel_target(&mut self, id: ChangeId, setting: Setting, target: Target, why: &str) {
         self.restore_desired(id, &setting, &target);
+        self.mark_cancelled(id, setting, target, why);
+    }
+
+    pub(super) fn mark_cancelled(&mut self, id: ChangeId, setting: Setting, target: Target, why: &str) {
         let state = TargetState::Cancelled(why.to_owned());
         let target =
             Target { state, reported_at_us: Some(self.at_us), reported_at: Some(self.state.revision), ..target };

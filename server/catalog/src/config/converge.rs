@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, FeatureLevel, NodeKey};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, NodeKey};
 use unum_proto::stored::ReportDetails;
 
 use super::database::Database;
-use super::records::{ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Setting, Since, Target, TargetState};
+use super::records::{ConfigRecord, ConfigRecordKey, ConfigSpan, Setting, Since, Target, TargetState};
 use super::rows::{ConfigRow, config_row, parse};
 use super::{Config, SPANS_PER_KEY_MAX};
 use crate::apply::Transition;
@@ -18,8 +18,7 @@ impl Config {
     pub fn to_be_set(&self, node: &NodeKey, again: bool) -> Vec<DesiredValue> {
         let wanted = self.desired.get(node).into_iter().flatten().filter_map(|(key, desired)| {
             let target = self.targets.get(&desired.change)?.get(&Setting::new(node, key))?;
-            let failed = matches!(target.state, TargetState::Decided(ConfigOutcome::Failed(_)));
-            (target.state == TargetState::Pending || (again && failed)).then(|| DesiredValue {
+            target.is_requested(again).then(|| DesiredValue {
                 change: desired.change,
                 key: key.clone(),
                 value: desired.value.clone(),
@@ -35,19 +34,18 @@ impl Config {
 impl State {
     /// Whether `change` has set the desired value of a setting.
     pub(super) fn is_desired(&self, change: ChangeId, setting: &Setting) -> bool {
-        self.config.desired_of(setting).is_some_and(|desired| desired.change == change)
+        self.desired_value(setting).is_some_and(|desired| desired.change == change)
     }
 
     /// Returns the targets whose state must be updated from the node's published settings: values that took effect
     /// after a restart, and enforced values that have drifted.
     pub(crate) fn decided_by_rows(&self, node: &NodeKey) -> Vec<(ChangeId, Setting, Target)> {
-        let config = &self.config;
-        let decided = |(key, desired): (&String, &Arc<Desired>)| {
-            let setting = Setting::new(node, key);
-            let target = config.targets.get(&desired.change)?.get(&setting)?;
+        let decided = |setting: Setting| {
+            let desired = self.desired_value(&setting)?;
+            let target = self.target(desired.change, &setting)?;
             let enforced =
                 || self.is_enforced(desired.change, &setting) && !self.is_target_held(desired.change, &setting);
-            let row = config_row(self, node, key);
+            let row = config_row(self, node, &setting.key);
             let has = row.as_ref().and_then(|row| row.has(&desired.value));
             // Ignore case for database settings. If a keyword value needs a restart, the database's own capitalization
             // of it is unknown until after the restart.
@@ -63,11 +61,17 @@ impl State {
                 (TargetState::Decided(ConfigOutcome::Applied), Some(false)) if enforced() || self.manages(node) => {
                     TargetState::Pending
                 }
+                // Enforcement resumes once the node has a value again that it could not reapply.
+                (TargetState::Decided(ConfigOutcome::Rejected(_)), Some(true))
+                    if self.is_established(desired.change, &setting) && enforced() && !self.follows_type(node) =>
+                {
+                    TargetState::Decided(ConfigOutcome::Applied)
+                }
                 _ => return None,
             };
-            Some((desired.change, setting, Target { state, ..target.as_ref().clone() }))
+            Some((desired.change, setting, Target { state, ..target.clone() }))
         };
-        config.desired.get(node).into_iter().flatten().filter_map(decided).collect()
+        self.desired_settings(node).into_iter().filter_map(decided).collect()
     }
 }
 
@@ -91,33 +95,10 @@ impl Transition<'_> {
                 new += u32::from(self.record_revert(change, setting, outcome, attempt));
                 continue;
             }
-            self.join_inherited_change(change, &setting, attempt);
-            let known = self.state.config.targets.get(&change).and_then(|targets| targets.get(&setting));
-            let Some(target) = known.map(|target| target.as_ref().clone()) else { continue };
-            let expected = match &target.state {
-                TargetState::Pending | TargetState::Decided(ConfigOutcome::Failed(_)) => attempt > target.attempts,
-                // A restarted node no longer accepts a value that it once applied.
-                TargetState::Decided(ConfigOutcome::Applied) => {
-                    self.state.level() >= FeatureLevel::V4
-                        && attempt > target.attempts
-                        && matches!(outcome, ConfigOutcome::Failed(_) | ConfigOutcome::Rejected(_))
-                        && self.state.is_desired(change, &setting)
-                }
-                _ => false,
-            };
-            if !expected {
-                continue;
-            }
-            let is_rejected = matches!(outcome, ConfigOutcome::Rejected(_));
-            if is_rejected {
-                self.restore_desired(change, &setting, &target);
-            }
-            self.record_details(change, &setting, &outcome, details);
-            self.decide(change, setting.clone(), Target { attempts: attempt, ..target }, outcome);
-            if is_rejected {
-                self.remove_type_value_if_rejected(change, &setting);
-            }
-            new += 1;
+            new += u32::from(match self.state.has_level_4_rules() {
+                true => self.record_outcome_at_level_4(change, setting, (outcome, attempt), details),
+                false => self.record_outcome(change, setting, (outcome, attempt), details),
+            });
         }
         new
     }
@@ -172,7 +153,8 @@ impl Transition<'_> {
         for key in keys {
             // A node inherits only the settings that it publishes.
             if rows.contains_key(key) != now.contains_key(key)
-                && self.state.type_values_of(&node.node_type, key).next().is_some()
+                && (self.state.type_values_of(&node.node_type, key).next().is_some()
+                    || self.state.candidates(&Setting::new(node, key)).next().is_some())
             {
                 self.affected.add_settings_of(node);
             }
@@ -182,11 +164,12 @@ impl Transition<'_> {
                 self.remember(Setting::new(node, key), was, now.get(key));
             }
         }
+        self.declare_settings(node);
         self.config_changed();
         self.compare_with_wanted(node);
     }
 
-    fn config_changed(&mut self) {
+    pub(super) fn config_changed(&mut self) {
         self.put_config(ConfigRecordKey::Version, Some(ConfigRecord::Version(self.state.revision)));
     }
 
@@ -194,7 +177,7 @@ impl Transition<'_> {
         let Setting { node, key } = &setting;
         let since = self.state.config.since.get(node).map_or(self.state.revision, |since| since.revision);
         let from = self.state.config.last_span(node, key).map_or(since, |(_, span)| span.until);
-        let wanted = self.state.config.desired_of(&setting);
+        let wanted = self.state.desired_value(&setting);
         let ended_by = wanted.filter(|wanted| is.is_some_and(|is| is.has(&wanted.value) == Some(true)));
         let ended_by = ended_by.map(|wanted| wanted.change);
         let span = ConfigSpan { value: was, until: self.state.revision, until_us: self.at_us, ended_by };
@@ -224,33 +207,11 @@ impl Transition<'_> {
             {
                 self.canonicalize(change, &setting, &value);
             }
+            if target.state == TargetState::Pending && !self.state.has_level_4_rules() {
+                self.edit_details(change, &setting, |details| details.is_established = true);
+            }
             let target = Target { reported_at_us: Some(self.at_us), reported_at: Some(self.state.revision), ..target };
             self.put_config(ConfigRecordKey::Target(change, setting), Some(ConfigRecord::Target(target)));
-        }
-    }
-
-    /// Cancels a removed node's open targets, and deletes its desired values, history and sealing key.
-    pub(crate) fn config_node_removed(&mut self, node: &NodeKey) {
-        let own = self.state.config.open.range(Setting::new(node, "")..).take_while(|(own, _)| own.node == *node);
-        let open: Vec<(Setting, ChangeId)> = own.map(|(setting, id)| (setting.clone(), *id)).collect();
-        for (setting, id) in open {
-            let target = self.state.config.targets.get(&id).and_then(|targets| targets.get(&setting)).cloned();
-            if let Some(target) = target {
-                self.cancel_target(id, setting, target.as_ref().clone(), "the node was removed");
-            }
-        }
-        let wanted = self.state.config.desired.get(node).into_iter().flatten();
-        let wanted: Vec<_> = wanted.map(|(key, _)| ConfigRecordKey::Desired(Setting::new(node, key))).collect();
-        let past = self.state.config.spans.get(node).into_iter().flatten();
-        let past: Vec<_> = past.map(|((key, from), _)| ConfigRecordKey::Span(Setting::new(node, key), *from)).collect();
-        let since = self.state.config.since.contains_key(node).then(|| ConfigRecordKey::Since(node.clone()));
-        let published = since.is_some();
-        self.forget_sealing_key(node);
-        for key in wanted.into_iter().chain(past).chain(since) {
-            self.put_config(key, None);
-        }
-        if published {
-            self.config_changed();
         }
     }
 }

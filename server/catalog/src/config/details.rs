@@ -50,7 +50,7 @@ impl Transition<'_> {
         let key = (change, setting.clone());
         let removed = self.state.target_details.remove(&key).map(|record| record.part());
         let record = (details != TargetDetails::default()).then(|| Hashed::target_details(&key, details));
-        self.state.replaced(removed, record.as_ref().map(Hashed::part));
+        self.state.replaced_in_change(removed, record.as_ref().map(Hashed::part));
         self.state.target_details.extend(record.map(|record| (key, Arc::new(record))));
     }
 
@@ -87,7 +87,9 @@ impl Transition<'_> {
     /// Replaces the desired value that `change` set with `canonical`, the form in which the node publishes that value.
     pub(super) fn canonicalize(&mut self, change: ChangeId, setting: &Setting, canonical: &str) {
         let value = ConfigValue::from(canonical);
-        let Some(desired) = self.state.config.desired_of(setting).filter(|desired| desired.change == change) else {
+        let only_confirms = self.state.target_details(change, setting).is_some_and(|details| details.only_confirms);
+        let desired = self.state.desired_value(setting);
+        let Some(desired) = desired.filter(|desired| desired.change == change && !only_confirms) else {
             return;
         };
         // Skip secrets: the desired value must stay encrypted, and the published value is masked, so the two are never

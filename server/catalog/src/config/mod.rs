@@ -5,7 +5,9 @@
 //!
 //! - `records`: the stored records and their keys.
 //! - `rows`: the configuration that a node published.
-//! - `change`: starting, resuming, cancelling and rolling back a change.
+//! - `values`: the values that a node should run with. Start reading here.
+//! - `change`: the targets of a change, and resuming and cancelling it. `start` and `rollback` create changes.
+//! - `outcome`: what a process made of a value.
 //! - `rollout`: the stages of a guarded rollout.
 //! - `confirm`: the values that nodes revert if they lose contact during a stage.
 //! - `restore`: the values that the rollback of a rollout restores.
@@ -17,7 +19,10 @@
 //! - `hold`: keeping a restored backup from reconfiguring nodes.
 //! - `inherit`: cluster-wide settings for new replicas.
 //! - `type_values`: values that apply to a whole node type.
-//! - `in_memory`: the values that a node needs again after each start.
+//! - `declarations`: the settings of a service that has no nodes.
+//! - `exits`: the processes that end during a rollout.
+//! - `removal`: what a node's removal deletes. `retention` deletes finished changes.
+//! - `level_4`: the rules that feature level 5 has replaced.
 //! - `purge`: erasing past values.
 //! - `sealed`: secrets that only the target node can decrypt.
 //!
@@ -28,44 +33,57 @@ mod change;
 mod confirm;
 mod converge;
 mod database;
+mod declarations;
 mod details;
+mod exits;
 mod forget;
 mod hold;
-mod in_memory;
 mod inherit;
+mod level_4;
+mod outcome;
 mod purge;
 mod records;
+mod removal;
 mod restore;
+mod retention;
+mod rollback;
 pub mod rollout;
 mod rows;
 mod sealed;
+mod start;
 #[cfg(test)]
 mod tests;
 mod type_values;
 mod undo;
+mod values;
 
 use std::sync::Arc;
 
 pub use change::{Assignment, ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, ConfigStep};
 pub use database::Database;
 pub(crate) use details::level_of_reports;
+pub(crate) use exits::Exit;
 use imbl::OrdMap;
+pub(crate) use level_4::HeldTypeValues;
 pub use records::{
     ConfigChange, ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Kind, Phase, Setting, Since, Target, TargetState,
 };
+pub(crate) use removal::Removal;
 pub use rows::{ConfigRow, config_row, config_rows};
 #[doc(hidden)]
 pub use rows::{SettingFacts, pending_edits, setting_facts};
 pub use sealed::Sealer;
+pub use type_values::TypeKey;
 pub(crate) use type_values::TypeValues;
 use unum_proto::model::{ChangeId, NodeKey};
 use unum_proto::pki::sealed_secret::SealingKey;
 
+use crate::State;
 use crate::apply::Transition;
 use crate::encoding::state_hash;
 use crate::encoding::state_hash::Part;
 
-/// The maximum number of retained changes, including finished ones.
+/// The maximum number of retained changes, unless more are in progress or have desired values.
 pub const CHANGES_MAX: usize = 1_000;
 
 /// The maximum number of targets in one change, below feature level 4.
@@ -148,6 +166,21 @@ impl Config {
     /// A setting's desired value, if it has one.
     pub fn desired_of(&self, setting: &Setting) -> Option<&Arc<Desired>> {
         self.desired.get(&setting.node)?.get(&setting.key)
+    }
+
+    /// A node's settings that a change is setting, with that change.
+    fn open_of<'a>(&'a self, node: &'a NodeKey) -> impl Iterator<Item = (&'a Setting, &'a ChangeId)> {
+        self.open.range(Setting::new(node, "")..).take_while(move |(own, _)| own.node == *node)
+    }
+
+    /// The targets of a change on one node.
+    pub fn targets_on<'a>(
+        &'a self,
+        id: ChangeId,
+        node: &'a NodeKey,
+    ) -> impl Iterator<Item = (&'a Setting, &'a Arc<Target>)> {
+        let rest = self.targets.get(&id).into_iter().flat_map(|targets| targets.range(Setting::new(node, "")..));
+        rest.take_while(move |(own, _)| own.node == *node)
     }
 
     /// A node's desired keys and values, excluding sealed secrets.
@@ -252,13 +285,42 @@ impl Transition<'_> {
                 self.affected.add_settings_of(&setting.node);
             }
             ConfigRecordKey::Change(id) => self.notify_inheritors(*id),
+            // A stream's lists are complete only while the node has published its settings.
+            ConfigRecordKey::Since(node) => self.affected.add_settings_of(node),
             _ => {}
         }
-        let config = &mut self.state.config;
-        let removed = config.get(&key).map(|before| part_of(&key, &before));
+        let removed = self.state.config.get(&key).map(|before| part_of(&key, &before));
         let added = record.as_ref().map(|record| part_of(&key, record));
-        config.set(&key, record);
-        self.state.replaced(removed, added);
+        self.state.set_config(&key, record);
+        match key.is_part_of_change() {
+            true => self.state.replaced_in_change(removed, added),
+            false => self.state.replaced(removed, added),
+        }
+    }
+}
+
+impl State {
+    /// Stores a record, or deletes it if `None`, and updates the derived indexes.
+    pub(crate) fn set_config(&mut self, key: &ConfigRecordKey, record: Option<ConfigRecord>) {
+        let is_open = matches!(&record, Some(ConfigRecord::Target(target)) if target.state.is_open());
+        self.config.set(key, record);
+        let ConfigRecordKey::Target(id, setting) = key else { return };
+        let target = (setting.clone(), *id);
+        if is_open {
+            self.open_targets.insert(target);
+        } else {
+            self.open_targets.remove(&target);
+        }
+        // Name the newest change, as the index does after a restore.
+        let newest = self.open_changes(setting).last().filter(|_| !self.has_level_4_rules());
+        self.config.open.extend(newest.map(|newest| (setting.clone(), newest)));
+    }
+
+    /// The changes with an open target for a setting. There are two while an enforced value is reapplied, and a newer one
+    /// waits for its stage.
+    fn open_changes(&self, setting: &Setting) -> impl Iterator<Item = ChangeId> {
+        let bound = |change: u64| (setting.clone(), ChangeId::from(change));
+        self.open_targets.range(bound(0)..=bound(u64::MAX)).map(|(_, id)| *id)
     }
 }
 

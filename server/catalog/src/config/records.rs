@@ -58,6 +58,10 @@ pub enum ConfigRecord {
 }
 
 impl ConfigRecordKey {
+    pub(crate) fn is_part_of_change(&self) -> bool {
+        matches!(self, Self::Change(_) | Self::Target(..))
+    }
+
     /// Whether a change to this record must wake the nodes that watch their desired configuration.
     pub fn tells_what_is_wanted(&self) -> bool {
         matches!(self, Self::Target(..) | Self::Desired(_))
@@ -142,6 +146,18 @@ pub struct Target {
     pub before: Option<Desired>,
     /// Whether its values are masked when they are shown.
     pub secret: bool,
+}
+
+impl Target {
+    pub(super) fn is_applied(&self) -> bool {
+        self.state == TargetState::Decided(ConfigOutcome::Applied)
+    }
+
+    /// Whether the node is asked to set the value. It is asked for a failed one only `again`.
+    pub(super) fn is_requested(&self, again: bool) -> bool {
+        self.state == TargetState::Pending
+            || (again && matches!(self.state, TargetState::Decided(ConfigOutcome::Failed(_))))
+    }
 }
 
 /// The progress of one target.

@@ -31,6 +31,10 @@ impl Target {
 impl State {
     /// Whether a later change, or an edit outside Unum, has replaced the value that change `id` set.
     pub fn is_superseded(&self, id: ChangeId, setting: &Setting, target: &Target) -> bool {
+        // A setting in memory can show its default after a start, which is no edit.
+        if self.follows_type(&setting.node) {
+            return self.desired_value(setting).is_none_or(|desired| desired.change != id);
+        }
         let later = self.config.targets.range(id..).skip(1).filter_map(|(_, targets)| targets.get(setting));
         let is_void = |state: &TargetState| {
             matches!(state, TargetState::Cancelled(_) | TargetState::Decided(ConfigOutcome::Rejected(_)))
@@ -53,6 +57,7 @@ impl Transition<'_> {
     pub(super) fn values_to_restore(&self, id: ChangeId) -> Vec<(Setting, ConfigValue)> {
         let targets = self.state.config.targets.get(&id).into_iter().flatten();
         targets
+            .filter(|(setting, _)| !self.state.follows_type(&setting.node))
             .filter(|(setting, target)| target.may_have_changed() && !self.state.is_superseded(id, setting, target))
             .filter_map(|(setting, target)| Some((setting.clone(), target.restorable()?)))
             .collect()

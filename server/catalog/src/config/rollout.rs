@@ -240,7 +240,7 @@ impl Transition<'_> {
         let (version, updated_at_us) = (self.state.revision, self.at_us);
         let record = rollout.map(|rollout| Hashed::rollout(id, Rollout { version, updated_at_us, ..rollout }));
         let removed = self.state.rollouts.remove(&id).map(|record| record.part());
-        self.state.replaced(removed, record.as_ref().map(Hashed::part));
+        self.state.replaced_in_change(removed, record.as_ref().map(Hashed::part));
         self.state.rollouts.extend(record.map(|record| (id, Arc::new(record))));
     }
 }

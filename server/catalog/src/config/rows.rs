@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use unum_proto::model::{CONFIG_TABLE, ConfigType, ConfigValue, MASK, NodeKey, TableName, TableSchema, ValueRef};
 
 use super::records::Setting;
-use crate::{State, StoredRow};
+use crate::{State, StoredRow, pushed_rows};
 
 /// One published setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,6 +80,14 @@ pub fn config_row<'a>(state: &'a State, node: &NodeKey, key: &str) -> Option<Con
     let position = table.schema.position("key")?;
     let row = snapshot.rows.refs().find(|row| row.value(position) == ValueRef::Text(key))?;
     parse(&table.schema, [row]).into_values().next()
+}
+
+/// The default that a node publishes for a setting, unless it is masked.
+pub(super) fn default_of<'a>(state: &'a State, setting: &Setting) -> Option<&'a str> {
+    pushed_rows::rows(state, &setting.node, CONFIG_TABLE, ["key", "default_value"]).find_map(|row| match row {
+        [ValueRef::Text(key), ValueRef::Text(default)] if key == setting.key && default != MASK => Some(default),
+        _ => None,
+    })
 }
 
 /// Parses `config` rows into settings by key, skipping rows without a key.

@@ -5,7 +5,7 @@
 
 use unum_proto::model::config::IN_MEMORY_LABEL;
 use unum_proto::model::{ChangeId, ConfigOutcome, FeatureLevel, MASK, NodeKey};
-use unum_proto::stored::TargetDetails;
+use unum_proto::stored::{TargetDetails, TypeValueState};
 
 use super::records::{Desired, Kind, Setting, Target, TargetState};
 use super::rows::{ConfigRow, config_row, setting_facts};
@@ -26,6 +26,9 @@ impl State {
     pub(super) fn is_enforced(&self, change: ChangeId, setting: &Setting) -> bool {
         self.config.changes.get(&change).is_some_and(|change| change.enforce)
             || self.target_details(change, setting).is_some_and(|details| details.is_enforced)
+            || self
+                .type_value(&setting.type_key(), change)
+                .is_some_and(|of_type| of_type.is_enforced && of_type.state() == TypeValueState::Desired)
     }
 
     /// Whether a change enforces any of its values. A rollback enforces those that were enforced before.

@@ -5,5 +5,6 @@ pub mod format_1;
 pub(crate) mod push_encoding;
 pub(crate) mod record;
 pub(crate) mod record_kind;
+pub(crate) mod record_map;
 mod snapshot_records;
 pub(crate) mod state_hash;

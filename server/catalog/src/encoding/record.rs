@@ -584,11 +584,11 @@ fn node_name(name: &[u8]) -> Option<NodeKey> {
     NodeKey::parse(node_type, id).ok()
 }
 
-fn encode_message(message: &impl Message) -> Vec<u8> {
+pub(super) fn encode_message(message: &impl Message) -> Vec<u8> {
     [vec![VERSION_PROTOBUF], message.encode_to_vec()].concat()
 }
 
-fn decode_message<T: Message + Default>(bytes: &[u8]) -> Result<T, String> {
+pub(super) fn decode_message<T: Message + Default>(bytes: &[u8]) -> Result<T, String> {
     let body = bytes.strip_prefix(&[VERSION_PROTOBUF]).ok_or("invalid format version")?;
     T::decode(body).map_err(|error| error.to_string())
 }

@@ -22,3 +22,9 @@ pub(super) const KILL: u8 = b'z';
 pub(super) const ROLLOUT: u8 = b'o';
 pub(crate) const HISTORY: u8 = b'h';
 pub(crate) const RULES: u8 = b'i';
+
+// The kinds of `record_map` have capital letters.
+pub(crate) const TYPE_VALUE: u8 = b'T';
+pub(crate) const DECLARATIONS: u8 = b'D';
+pub(crate) const OMITTED_COLUMNS: u8 = b'O';
+pub(crate) const FENCES: u8 = b'F';

@@ -1,6 +1,4 @@
-//! Conversion between a state and its records.
-//!
-//! Raft snapshots and tests use [`State::records`] and [`State::restore`]. No other code enumerates a state's contents.
+//! Conversion between a state and its records of feature levels 1 to 4. `record_map` adds the later kinds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,7 +59,7 @@ impl State {
         })
     }
 
-    /// Every record, in an order that [`State::restore`] takes.
+    /// The records of feature levels 1 to 4, in an order that [`State::restore`] takes. [`State::encoded_records`] has all.
     pub fn records(&self) -> impl Iterator<Item = (RecordKey, RecordRef<'_>)> {
         let nodes = self.nodes.iter().map(|(key, node)| (RecordKey::Node(key.clone()), RecordRef::Node(node.value())));
         let schemas = self.tables.iter();
@@ -134,6 +132,10 @@ impl State {
             if state.record(&key).is_some() || matches!(&key, RecordKey::Schema(name) if tables.contains_key(name)) {
                 return Err(format!("record {key:?} appears twice"));
             }
+            let is_part_of_change = match &key {
+                RecordKey::Config(key) => key.is_part_of_change(),
+                other => matches!(other, RecordKey::TargetDetails(..) | RecordKey::Rollout(_)),
+            };
             let added = match (key, record) {
                 (RecordKey::Node(key), Record::Node(node)) => {
                     let node = Hashed::node(node);
@@ -162,7 +164,7 @@ impl State {
                 }
                 (RecordKey::Config(key), Record::Config(record)) if record.belongs_to(&key) => {
                     let added = config::part_of(&key, &record);
-                    state.config.set(&key, Some(record));
+                    state.set_config(&key, Some(record));
                     added
                 }
                 (RecordKey::TargetDetails(change, setting), Record::TargetDetails(details)) => {
@@ -233,6 +235,9 @@ impl State {
                 (key, _) => return Err(format!("the record kind does not match its key {key:?}")),
             };
             state.whole += added;
+            if is_part_of_change {
+                state.sizes.changes += added.bytes;
+            }
         }
         pieces.put_into(&mut tables)?;
         for table in tables.values() {

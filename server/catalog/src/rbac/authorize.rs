@@ -3,7 +3,7 @@
 //! Every replica checks at apply time, because a grant may be revoked between an earlier check and the commit. The
 //! proposer runs the same check on a draft state, so the rules are defined in one place.
 
-use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, UserName};
+use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, NodeName, UserName};
 use unum_proto::stored::change::Kind;
 
 use super::account::BUILT_IN;
@@ -11,7 +11,7 @@ use super::change::AccountChange;
 use super::privilege::{Privilege, Scope};
 use super::rights::{ActiveRoles, Denied, Rights};
 use crate::change::CatalogChange;
-use crate::config::{ConfigIntent, Setting, rollout};
+use crate::config::{Assignment, ConfigIntent, Setting, rollout};
 use crate::{Command, State, history, kills, rules, views};
 
 impl State {
@@ -31,7 +31,11 @@ impl State {
             Command::Change { change: CatalogChange::ForgetSetting { nodes, key }, .. } => {
                 let of_types = self.type_values_reset_by(nodes, key);
                 let own = self.config.desired.keys().filter(|node| nodes.mean(node));
-                configure(&rights, own.chain(of_types.iter().map(|(_, holder)| &holder.node)))
+                configure(&rights, own.chain(of_types.iter().map(|(_, holder)| &holder.node)))?;
+                configure(&rights, self.settings_reset_by(nodes, key).iter().map(|setting| &setting.node))?;
+                self.type_keys_reset_by(nodes, key)
+                    .iter()
+                    .try_for_each(|((node_type, _), _)| configure_type(&rights, node_type))
             }
             Command::Change { .. } | Command::RemoveNode { .. } | Command::Reap { .. } => {
                 rights.need(&Privilege::NodeAdmin, "drop or alter nodes, tables or columns")
@@ -53,12 +57,13 @@ impl State {
                 self.permit_intent(&rights, &rollout::proposal_of(start).map_err(Denied)?.wish)
             }
             Command::StoredChange { change: Kind::StepRollout(step), .. } => {
-                configure(&rights, self.nodes_of_change(step.change.into()))
+                self.permit_change(&rights, step.change.into())
             }
             Command::ProposeConfig { proposal, .. } => self.permit_intent(&rights, &proposal.wish),
-            Command::StepConfig { change, .. } => configure(&rights, self.nodes_of_change(*change)),
+            Command::StepConfig { change, .. } => self.permit_change(&rights, *change),
             // Internal commands come from the leader or from nodes, never on behalf of a user.
             Command::Pushes { .. }
+            | Command::StoredChange { change: Kind::Prune(_) | Kind::RemoveAbandoned(_), .. }
             | Command::DeltaPushes { .. }
             | Command::Silences { .. }
             | Command::ReportConfig { .. }
@@ -87,19 +92,20 @@ impl State {
                 if self.level() < FeatureLevel::V4 || !wish.is_for_types() {
                     return Ok(());
                 }
-                nodes().try_for_each(|node| {
-                    let of_type = Privilege::Config(Scope::Type(node.node_type.clone()));
-                    rights.need(&of_type, "configure a whole node type")
-                })
+                nodes().try_for_each(|node| configure_type(rights, &node.node_type))?;
+                let mut services =
+                    assignments.iter().filter_map(Assignment::service_key).filter(|_| !self.has_level_4_rules());
+                services.try_for_each(|(node_type, _)| configure_type(rights, &node_type))
             }
-            ConfigIntent::Rollback { of } => configure(rights, self.nodes_of_change(*of)),
+            ConfigIntent::Rollback { of } => self.permit_change(rights, *of),
         }
     }
 
-    /// The node of each target of a change. Nodes can repeat.
-    fn nodes_of_change(&self, change: ChangeId) -> impl Iterator<Item = &NodeKey> {
+    /// Acting on a change requires the same privileges as making it.
+    fn permit_change(&self, rights: &Rights, change: ChangeId) -> Result<(), Denied> {
         let targets = self.config.targets.get(&change).into_iter().flatten();
-        targets.map(|(Setting { node, .. }, _)| node)
+        configure(rights, targets.map(|(Setting { node, .. }, _)| node))?;
+        self.type_keys_of(change).try_for_each(|(node_type, _)| configure_type(rights, node_type))
     }
 
     /// Authorizes an account change. To prevent privilege escalation, `user` must hold every privilege that is granted
@@ -134,6 +140,10 @@ impl State {
             None => Ok(()),
         }
     }
+}
+
+fn configure_type(rights: &Rights, node_type: &NodeName) -> Result<(), Denied> {
+    rights.need(&Privilege::Config(Scope::Type(node_type.clone())), "configure a whole node type")
 }
 
 /// Requires `CONFIG` on all of `nodes`, or on any scope if `nodes` is empty.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use unum_catalog::{Record, RecordKey, State};
+use unum_catalog::State;
 use unum_common::scratch_file::ScratchFile;
 use unum_proto::model::FeatureLevel;
 
@@ -180,8 +180,7 @@ pub(crate) fn encode<W: Write>(state: &State, mut to: W) -> io::Result<W> {
     encoder.write_all(&postcard::to_stdvec(&header).map_err(io::Error::other)?)?;
     // Write whole records: feeding the compressor single bytes, or flushing it often, is many times slower.
     let mut pair = Vec::new();
-    for (key, record) in state.records() {
-        let (key, record) = (key.bytes(), record.bytes(&key));
+    for (key, record) in state.encoded_records() {
         pair.clear();
         for part in [key, record] {
             pair = postcard::to_extend(&part.len(), pair).map_err(io::Error::other)?;
@@ -212,7 +211,7 @@ pub(crate) fn decode(mut from: impl BufRead, bytes_max: u64) -> io::Result<State
             None
         })
     });
-    let restored = State::restore(revision, records);
+    let restored = State::decode(revision, records);
     if let Some(error) = failed {
         return Err(error);
     }
@@ -274,12 +273,11 @@ impl<R: Read> Parts<R> {
     }
 
     /// The next record; none at the end.
-    fn record(&mut self) -> io::Result<Option<(RecordKey, Record)>> {
+    fn record(&mut self) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
         if self.plain.fill_buf()?.is_empty() {
             return Ok(None);
         }
-        let (key, record) = (self.part()?, self.part()?);
-        Record::read(&key, &record).map(Some).map_err(invalid)
+        Ok(Some((self.part()?, self.part()?)))
     }
 }
 

@@ -52,7 +52,8 @@ impl Fleet {
             StampedPush::new(Push::new(NodeDescription::new(node.clone()), 1, 1, vec![table]).unwrap())
         };
         let pushes = nodes.iter().map(push).collect();
-        assert!(fleet.apply(Command::Pushes { received_at_us: 0, pushes }).await.is_empty());
+        // Their first settings make the lists of their streams complete.
+        assert_eq!(fleet.apply(Command::Pushes { received_at_us: 0, pushes }).await, settings_of(nodes));
         fleet
     }
 
@@ -146,8 +147,9 @@ async fn installed_snapshot_wakes_every_stream() {
 async fn only_changes_of_the_replicas_own_settings_are_stored_even_if_they_cancel_out() {
     let nodes = [NodeKey::of_replica(1.into()), web(0)];
     let mut fleet = Fleet::of(&nodes).await;
+    let before = fleet.machine.wanted.revision;
     fleet.propose(fleet.set(&nodes[1..], None)).await;
-    assert_eq!(fleet.machine.wanted.revision, 0);
+    assert_eq!(fleet.machine.wanted.revision, before);
 
     let index = fleet.machine.state.revision + 1;
     let set = entry(index, &fleet.proposal(fleet.set(&nodes[..1], None)));

@@ -12,6 +12,7 @@ use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, 
 
 use super::collected::{Collected, Positions, RESULT_BYTES_MAX, shortened, shortened_details};
 use super::inputs::Inputs;
+use super::lost_columns::LostColumns;
 use crate::analysis::{Gaps, RuleContext};
 use crate::plan::{Planner, plan};
 use crate::statement::{self, Select};
@@ -131,7 +132,7 @@ impl Engine {
                 return RuleResult { status: RuleStatus::NoData.into(), reads, ..failed(rule, NO_SAMPLES) };
             }
             self.rule_results.retain(findings);
-            let mut rows = match self.collect(&definition.name, &select, &view, &inputs, memory).await {
+            let (mut rows, lost) = match self.collect(&definition.name, &select, &view, &inputs, memory).await {
                 Ok(rows) => rows,
                 // A built-in table has only the columns that nodes have pushed.
                 Err(Error::Unknown(Named::Column, why)) if rule.is_builtin => {
@@ -149,7 +150,9 @@ impl Engine {
             };
             let declared: BTreeSet<_> = rows.stale.iter().map(identity).collect();
             let is_stale = |row: &RuleRow| declared.contains(&identity(row)) || inputs.is_stale(&view.state, row);
-            let stale = findings.open_of(&definition.name).filter(|(_, open)| open.row.as_ref().is_some_and(is_stale));
+            let stale = findings
+                .open_of(&definition.name)
+                .filter(|(_, open)| open.row.as_ref().is_some_and(is_stale) || lost.hide(open));
             let Gaps { problem, mut stale_findings } = context.gaps();
             stale_findings.extend(stale.map(|(id, _)| id));
             let collision = if rule.is_builtin { None } else { rows.collision() };
@@ -160,7 +163,9 @@ impl Engine {
                         "the result exceeds {ROWS_MAX} rows or {RESULT_BYTES_MAX} bytes; narrow the rule with WHERE"
                     ),
                 ),
-                false => problem.unwrap_or_else(|| (RuleStatus::Ok, collision.unwrap_or_default().to_owned())),
+                false => problem
+                    .or(lost.problem)
+                    .unwrap_or_else(|| (RuleStatus::Ok, collision.unwrap_or_default().to_owned())),
             };
             for row in &mut rows.current {
                 row.incident = context.incident(row).map(shortened_details);
@@ -189,13 +194,14 @@ impl Engine {
         view: &Arc<ReadContext>,
         inputs: &Inputs,
         memory: &Arc<QueryMemory>,
-    ) -> Result<Collected, Error> {
+    ) -> Result<(Collected, LostColumns), Error> {
         let session = self.planner.session(Arc::clone(view), memory)?;
         let (plan, _) = Planner::plan(view, &session, select).await?;
+        let lost = inputs.lost_columns(view, select, &plan);
         let key = self.rule_results.key(select, &plan, view);
         if let Some(rows) = key.and_then(|key| self.rule_results.get(rule, key)) {
             metrics::counter!("unum_rules_reused_total").increment(1);
-            return Ok(rows);
+            return Ok((rows, lost));
         }
         let execution = self.start(view, &session, &plan, plan::bound_once(Arc::clone(&plan.physical), view)?)?;
         let positions = Positions::of(&execution.head.schema)?;
@@ -212,6 +218,6 @@ impl Engine {
         if let Some(key) = key {
             self.rule_results.put(rule, key, rows.clone());
         }
-        Ok(rows)
+        Ok((rows, lost))
     }
 }

@@ -10,8 +10,9 @@ use unum_catalog::{Node, NodeStatus, State};
 use unum_proto::model::{CLUSTER_PREFIX, NodeKey, TableName};
 use unum_proto::stored::RuleRow;
 
+use super::lost_columns::LostColumns;
 use crate::Error;
-use crate::plan::{first_analysis, named_tables};
+use crate::plan::{Plan, first_analysis, named_tables};
 use crate::statement::Select;
 use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
 use crate::tables::collectors::lacks_result;
@@ -19,6 +20,7 @@ use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::inspection;
 use crate::tables::read_context::{ReadContext, Reads};
 use crate::tables::unum::nodes;
+use crate::tables::warnings::reads;
 
 /// System tables that need no privilege and are the same for every reader.
 const PUBLIC_TABLES: [&str; 5] =
@@ -133,6 +135,24 @@ impl Inputs {
             missing.push(Missing { table, why, is_gone });
         }
         missing
+    }
+
+    /// Built-in tables are left out, because each kind of source has only some of their columns.
+    pub(super) fn lost_columns(&self, view: &ReadContext, select: &Select, plan: &Plan) -> LostColumns {
+        let mut lost = LostColumns::default();
+        for table in
+            self.current.union(&self.sampled).filter(|name| !is_documented(name) && !view.live.is_built_in(name))
+        {
+            // A scan of the history has other positions, so its columns are found by name.
+            let text = if self.sampled.contains(table) { select.statement.to_string() } else { String::new() };
+            lost.add(&view.state, table, &|position, column| {
+                reads(&plan.physical, &format!("{CLUSTER_PREFIX}{table}"), position)
+                    || text
+                        .split(|c: char| !c.is_alphanumeric() && c != '_')
+                        .any(|word| word.eq_ignore_ascii_case(column))
+            });
+        }
+        lost
     }
 
     /// Whether the source data of a result row is out of date. A row about a node type or the cluster is stale only if

@@ -5,6 +5,7 @@
 //! - `dependents`: the rules that read a table or view.
 //! - `evaluation`: validating a new rule, and running a rule on a sample.
 //! - `collected`: converting a rule's result to rows, within limits.
+//! - `lost_columns`: the columns that a rule reads, but nodes no longer publish.
 //! - `last_results`: skipping a rule whose inputs are unchanged.
 
 mod collected;
@@ -12,6 +13,7 @@ mod dependents;
 mod evaluation;
 mod inputs;
 mod last_results;
+mod lost_columns;
 
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::RuleDefinition;

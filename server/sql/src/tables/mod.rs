@@ -34,7 +34,7 @@ pub(crate) mod stored_views;
 mod system_scan;
 pub mod unum;
 mod visibility;
-mod warnings;
+pub(crate) mod warnings;
 
 // A compatibility alias for the name that earlier releases exported.
 #[doc(hidden)]

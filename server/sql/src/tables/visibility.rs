@@ -3,9 +3,9 @@
 //! Planning, scans, table listings and suggestions all resolve tables through [`ReadContext::source`] and [`ReadContext::table`].
 //! Objects that the user may not see are hidden from all of them, so system tables need no checks of their own.
 
-use unum_catalog::rbac::{AUDIT_TABLE, Denied, Privilege, Rights, TableVisibility};
+use unum_catalog::rbac::{AUDIT_TABLE, Denied, Privilege, Rights, Scope, TableVisibility};
 use unum_catalog::{Table, columnar};
-use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, TableName};
+use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, NodeName, TableName};
 use unum_proto::schemas::collectors::RUNS;
 
 use super::read_context::{ReadContext, Reads, Source, SystemTable};
@@ -97,6 +97,12 @@ impl ReadContext {
     /// Whether the reader may see the settings of `node` in a configuration system table.
     pub(crate) fn shows_settings_of(&self, table: &SystemTable, node: &NodeKey) -> bool {
         self.rights().seen(table.name) == TableVisibility::All || self.rights().configures(node)
+    }
+
+    /// Whether the reader may see the values of a whole node type in `table`.
+    pub(crate) fn shows_type(&self, table: &str, node_type: &NodeName) -> bool {
+        self.rights().seen(table) == TableVisibility::All
+            || self.rights().has(&Privilege::Config(Scope::Type(node_type.clone())))
     }
 
     /// Whether the reader may see other users' statements.

@@ -31,7 +31,7 @@ pub(super) fn last_push(node: &Node) -> String {
 }
 
 /// Whether a plan reads the column at `position` of a table.
-pub(super) fn reads(plan: &Arc<dyn ExecutionPlan>, table: &str, position: usize) -> bool {
+pub(crate) fn reads(plan: &Arc<dyn ExecutionPlan>, table: &str, position: usize) -> bool {
     plan.downcast_ref::<TableScan>().is_some_and(|scan| scan.name.table == table && scan.read.contains(&position))
         || plan.children().into_iter().any(|child| reads(child, table, position))
 }

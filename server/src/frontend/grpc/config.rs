@@ -1,4 +1,4 @@
-//! The `unum.v1.Config` service: nodes watch for configuration changes and report the results.
+//! The `unum.v1.Config` and `Settings` services: nodes read their settings, watch for changes and report the results.
 
 use futures::{StreamExt, TryStreamExt};
 use tokio_util::sync::CancellationToken;
@@ -24,7 +24,17 @@ service! {
     fn report(wire::ConfigReportRequest) -> wire::ConfigReportReply;
 }
 
+service! {
+    impl wire::settings_server::Settings => ConfigApi;
+    fn read(wire::SettingsRequest) -> wire::SettingsReply;
+}
+
 impl ConfigApi {
+    async fn read(&self, request: Request<wire::SettingsRequest>) -> Result<Response<wire::SettingsReply>, Status> {
+        let who = principal(&request)?;
+        self.publishing.read_settings(&who, request.into_inner()).await.map(Response::new).map_err(from_propose)
+    }
+
     async fn watch(
         &self,
         request: Request<wire::ConfigWatchRequest>,

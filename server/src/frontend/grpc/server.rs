@@ -20,6 +20,7 @@ use unum_proto::wire::query_server::QueryServer;
 use unum_proto::wire::query_watch_server::QueryWatchServer;
 use unum_proto::wire::replica_server::ReplicaServer;
 use unum_proto::wire::sessions_server::SessionsServer;
+use unum_proto::wire::settings_server::SettingsServer;
 use unum_proto::wire::upgrade_server::UpgradeServer;
 use unum_raft::Group;
 use unum_raft::transport::REPLICA_MESSAGE_BYTES_MAX;
@@ -177,8 +178,9 @@ pub async fn serve(
     let query = QueryServer::new(QueryApi::new(query, stop.clone()))
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let config =
-        ConfigServer::new(ConfigApi { publishing, stop: stop.clone() }).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let config = Arc::new(ConfigApi { publishing, stop: stop.clone() });
+    let settings = SettingsServer::from_arc(Arc::clone(&config)).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let config = ConfigServer::from_arc(config).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let export = HistoryExportServer::new(ExportApi { history, admin: admin.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let admin = AdminApi { asks: PortRole::Clients, admin, backups };
@@ -199,6 +201,7 @@ pub async fn serve(
         .add_service(cluster.only(query))
         .add_service(cluster.only(watch))
         .add_service(cluster.only(config))
+        .add_service(cluster.only(settings))
         .add_service(cluster.only(sessions))
         .add_service(cluster.only(collectors))
         .add_service(cluster.only(admin))

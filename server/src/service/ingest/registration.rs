@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unum_catalog::{NodeStatus, Proposal};
+use unum_catalog::Proposal;
 use unum_common::clock;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{FeatureLevel, NodeKey, NotRegistered, Principal, Registered, Registration};
@@ -102,9 +102,8 @@ impl PublisherService {
         let Ok(state) = self.group.read_barrier(Instant::now() + BARRIER_TIMEOUT).await else { return false };
         match state.publishers.get(node) {
             Some(lease) => lease.epoch != epoch,
-            None => state.nodes.get(node).is_some_and(|known| {
-                known.epoch > epoch || (known.epoch == epoch && known.status == NodeStatus::Removed)
-            }),
+            None if state.is_there(node) => state.last_epoch(node) > epoch,
+            None => state.last_epoch(node) >= epoch.max(1),
         }
     }
 
@@ -123,7 +122,12 @@ impl PublisherService {
         }
         let (state, most) = (self.group.state_reader().newest(), self.limits.get().nodes);
         let is_known = state.publishers.contains_key(node) || state.nodes.contains_key(node);
-        (!is_known && state.publishers.len() >= 2 * most).then(|| {
+        // From feature level 5 on, the leader deletes the unused leases.
+        let now_us = clock::now_us();
+        let counts = |other: &&NodeKey| state.level() < FeatureLevel::V5 || !state.has_unused_lease(other, now_us);
+        let is_full =
+            || state.publishers.len() >= 2 * most && state.publishers.keys().filter(counts).count() >= 2 * most;
+        (!is_known && is_full()).then(|| {
             format!(
                 "node {node} exceeds the node quota; the limit is {most} nodes: remove nodes with `DROP NODE`, or \
                  raise limits.nodes_max"

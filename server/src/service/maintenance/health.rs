@@ -110,7 +110,7 @@ fn hours_left(until: Duration, soon: Duration, now_us: i64) -> Option<u64> {
 /// Reports this replica's capacity. Only the leader raises the alarm for a nearly full catalog.
 fn check_catalog(group: &Group, own: u64) {
     group.set_capacity(own);
-    let (has, may_have) = (group.state_reader().newest().bytes(), group.cluster_capacity(own));
+    let (has, may_have) = (group.state_reader().newest().charged_bytes(), group.cluster_capacity(own));
     let is_full = group.leads() && has > may_have / 100 * FULL_PERCENT;
     group.raise(AlarmKind::CatalogFull, is_full.then_some(has));
 }

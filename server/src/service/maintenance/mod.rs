@@ -5,5 +5,6 @@ pub mod health;
 pub mod liveness;
 pub mod narrowing;
 pub mod node_gc;
+pub(crate) mod past_gc;
 pub mod table_gc;
 pub mod upload_gc;

@@ -4,15 +4,18 @@
 
 use std::time::{Duration, Instant};
 
+use unum_catalog::past::node_epoch;
 use unum_catalog::rbac::ActiveRoles;
 use unum_catalog::{Node, NodeStatus, Proposal, State};
 use unum_common::disk::DiskSpace;
 use unum_common::tunable::Tunable;
 use unum_common::{clock, ticker};
-use unum_proto::model::{NodeKey, NodeName, Principal};
+use unum_proto::model::{FeatureLevel, NodeKey, NodeName, Principal};
+use unum_proto::stored::change::Kind;
 use unum_raft::{Group, ProposeError};
 
 use crate::service::builtin_tables::replica_named;
+use crate::service::proposal::try_commit;
 
 /// How often to check for removed replicas.
 const REPLICAS_POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -75,8 +78,10 @@ pub(crate) async fn run_for_ephemeral(group: Group, disk: DiskSpace) {
         };
         for key in abandoned {
             // The node may have pushed while those before it were removed.
-            if group.state_reader().newest().nodes.get(&key).is_some_and(|node| is_abandoned(node)) {
-                remove(&group, &key, "an ephemeral node that stopped pushing").await;
+            let epoch =
+                group.state_reader().newest().nodes.get(&key).filter(|node| is_abandoned(node)).map(|node| node.epoch);
+            if let Some(epoch) = epoch {
+                remove_abandoned(&group, &key, epoch).await;
             }
         }
     }
@@ -94,6 +99,17 @@ fn is_abandoned(node: &Node, could_push_for: Duration) -> bool {
     is_silent
         && could_push_for >= 2 * Duration::from_millis(node.description.ttl_ms.into())
         && node.description.labels.get(EPHEMERAL_LABEL).is_some_and(|value| value == "true")
+}
+
+async fn remove_abandoned(group: &Group, node: &NodeKey, epoch: u64) {
+    const WHAT: &str = "an ephemeral node that stopped pushing";
+    if group.state_reader().newest().level() < FeatureLevel::V5 {
+        return remove(group, node, WHAT).await;
+    }
+    let removal = Proposal::leader_change(clock::now_us(), Kind::RemoveAbandoned(node_epoch(node, epoch)));
+    if try_commit("the removal of an ephemeral node", group.propose(&removal)).await.is_some() {
+        tracing::info!(%node, "removed {WHAT}");
+    }
 }
 
 /// A failure is only logged, because the caller's next round tries again.

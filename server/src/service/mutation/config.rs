@@ -22,6 +22,7 @@ use unum_sql::configure::{ConfigOperation, Configure, NodeSelector, settings_rea
 use unum_sql::{Read, instance, nearest};
 
 pub use super::config_outcome::CommittedChange;
+use super::idle_services::{self, IdleServices};
 use super::replica_settings::LocalReplica;
 use super::{Attempt, Author, PAUSE, TRIES_MAX, config_outcome, rollout};
 use crate::service::error::Error;
@@ -165,8 +166,9 @@ async fn proposal(
         }
     };
     let sealer = Sealer { state, may_be_plain: author.asker.who == Principal::Anybody };
-    let is_secret = |Assignment { key, value, nodes }: &Assignment| {
-        value.plain().is_none_or(|value| sealer.is_secret(key, value, nodes))
+    let is_secret = |assignment @ Assignment { key, value, nodes }: &Assignment| {
+        idle_services::is_secret(sealer, assignment)
+            || value.plain().is_none_or(|value| sealer.is_secret(key, value, nodes))
     };
     // If no setting matches, the value might be a secret.
     let has_secret = matches!(&wish, ConfigIntent::Set { assignments, .. } if assignments.is_empty() || assignments.iter().any(is_secret));
@@ -175,9 +177,11 @@ async fn proposal(
     let wish = match wish {
         ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce } => {
             let is_staged = canaries.is_some() || configure.options.rollout.is_some();
+            let (assignments, idle) = idle_services::split(sealer, assignments, is_staged)?;
             check_replicas(author.own, state, &assignments)?;
             warnings.extend(super::shared_settings::check(state, &assignments, is_staged)?);
-            let assignments = sealer.seal(assignments).map_err(refused)?;
+            let mut assignments = sealer.seal(assignments).map_err(refused)?;
+            assignments.extend(idle);
             let set = ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce };
             let is_by_type = matches!(
                 &configure.what,
@@ -278,7 +282,8 @@ fn chosen_assignments(
 ) -> Result<(Vec<Assignment>, Vec<String>), Error> {
     // Authorize first: errors and suggestions reveal node and setting names.
     permit(rights, chosen)?;
-    let nodes = chosen_nodes((state, rights), chosen)?;
+    let idle = IdleServices::of(state, chosen);
+    let nodes = chosen_nodes((state, rights), chosen, &idle)?;
     let mut warnings = Vec::new();
     let mut assignments = Vec::with_capacity(wanted.len());
     for (key, value) in wanted {
@@ -288,8 +293,9 @@ fn chosen_assignments(
                 by_key.entry(published).or_default().push(node.clone());
             }
         }
-        if by_key.is_empty() {
-            return Err(refused(no_key(state, &nodes, chosen, key)));
+        let of_idle = idle.assignments(key, value);
+        if by_key.is_empty() && of_idle.is_empty() {
+            return Err(refused(no_key(state, (&nodes, &idle), chosen, key)));
         }
         let without = nodes.len() - by_key.values().map(Vec::len).sum::<usize>();
         if without > 0 && *chosen != NodeSelector::All {
@@ -297,7 +303,7 @@ fn chosen_assignments(
         }
         let assignment =
             |(key, nodes): (&str, _)| Assignment { key: key.to_owned(), value: value.as_str().into(), nodes };
-        assignments.extend(by_key.into_iter().map(assignment));
+        assignments.extend(by_key.into_iter().map(assignment).chain(of_idle));
     }
     Ok((assignments, warnings))
 }
@@ -305,7 +311,11 @@ fn chosen_assignments(
 /// The most node types or IDs that an error lists.
 const LISTED_NAMES_MAX: usize = 12;
 
-fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &NodeSelector) -> Result<Vec<&'a NodeKey>, Error> {
+fn chosen_nodes<'a>(
+    (state, rights): (&'a State, &Rights),
+    chosen: &NodeSelector,
+    idle: &IdleServices<'_>,
+) -> Result<Vec<&'a NodeKey>, Error> {
     // Hide a named node from users who may not configure it. A broader selection that includes such nodes is rejected
     // as a whole.
     let is_known = |key: &NodeKey| !matches!(chosen, NodeSelector::Node(_)) || rights.configures(key);
@@ -316,7 +326,7 @@ fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &NodeSelector
         NodeSelector::Node(name) => key.id.as_str() == name || key.to_string() == *name || instance(node) == name,
     };
     let nodes: Vec<&NodeKey> = known().filter(|(key, node)| is_chosen(key, node)).map(|(key, _)| key).collect();
-    if !nodes.is_empty() {
+    if !nodes.is_empty() || !idle.is_empty() {
         return Ok(nodes);
     }
     let visible = || known().map(|(key, _)| key).filter(|key| rights.configures(key));
@@ -342,17 +352,18 @@ fn chosen_nodes<'a>((state, rights): (&'a State, &Rights), chosen: &NodeSelector
 const OTHER_REPLICA_SETTINGS: &str = "see SHOW CONFIG LIKE '%part%'; webhooks, Alertmanager and addresses are set in \
                                       each replica's configuration file (docs/SETTINGS.md)";
 
-fn no_key(state: &State, nodes: &[&NodeKey], chosen: &NodeSelector, key: &str) -> String {
+fn no_key(state: &State, (nodes, idle): (&[&NodeKey], &IdleServices<'_>), chosen: &NodeSelector, key: &str) -> String {
     let known: BTreeMap<&str, ()> = nodes
         .iter()
         .flat_map(|node| config_rows(state, node).unwrap_or_default().into_keys().map(|key| (key, ())))
+        .chain(idle.keys().map(|key| (key, ())))
         .collect();
     let of = match chosen {
         NodeSelector::All => "all nodes".to_owned(),
         NodeSelector::Type(name) => format!("nodes of type {name}"),
         NodeSelector::Node(name) => format!("node {name}"),
     };
-    let are_replicas = nodes.iter().all(|node| node.node_type.as_str() == "unum");
+    let are_replicas = idle.is_empty() && nodes.iter().all(|node| node.node_type.as_str() == "unum");
     let remedy = match (nearest(key, known.keys().copied()), known.is_empty()) {
         (_, true) => "no configuration has been published: add the database with `unum database add`, or start the \
                       agent with --config-file"
@@ -361,6 +372,7 @@ fn no_key(state: &State, nodes: &[&NodeKey], chosen: &NodeSelector, key: &str) -
             "it applies to the whole cluster, so set it on the node in the label cluster_node".to_owned()
         }
         (Some(near), false) => format!("did you mean {near}?"),
+        (None, false) if nodes.is_empty() => "see information_schema.service_config".to_owned(),
         (None, false) if are_replicas => OTHER_REPLICA_SETTINGS.to_owned(),
         (None, false) => "see SHOW CONFIG LIKE '%part%'".to_owned(),
     };

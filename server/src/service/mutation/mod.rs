@@ -20,6 +20,7 @@ mod dependent_rules;
 mod event;
 mod grant_warnings;
 pub mod history;
+mod idle_services;
 pub mod kill;
 pub mod replica_settings;
 mod revocation;

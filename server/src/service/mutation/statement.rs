@@ -10,7 +10,7 @@ use unum_catalog::{State, rules, views};
 use unum_proto::model::{Change, ChangeRequest, Principal};
 use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
 use unum_raft::ProposeError;
-use unum_sql::configure::{Configure, outcome_read};
+use unum_sql::configure::{ConfigOperation, Configure, outcome_read};
 use unum_sql::statement::history::{HistoryStatement, sample_read};
 use unum_sql::{Engine, KillSession, Read, ReadContext, ViewChange};
 
@@ -196,6 +196,9 @@ impl<T: StatementTask> Mutation<'_, T> {
             config::wait_for_nodes(&self.author, &mut made, Instant::now() + wait).await;
         }
         made.warnings.extend(config_outcome::warnings(&made.state, made.change, configure));
+        if matches!(configure.what, ConfigOperation::Set { .. }) || configure.options.dry_run {
+            made.warnings.extend(super::idle_services::warning(&made.state, made.change, configure.options.dry_run));
+        }
         let read = Read::from(outcome_read(made.change, configure.options.dry_run)?);
         let state = config_outcome::state_for_result(&made.state, made.change);
         Ok(Reply { revision: made.revision, warnings: made.warnings, rows: Some((state, read)) })

@@ -2,6 +2,7 @@
 //! `service::mutation`.
 
 mod collectors;
+mod isolation;
 pub mod kills;
 pub mod nodes;
 

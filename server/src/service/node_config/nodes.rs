@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
 use unum_catalog::change::CatalogChange;
 use unum_catalog::config::Setting;
 use unum_catalog::{Proposal, State, TTLS_UNTIL_DOWN};
@@ -10,10 +11,15 @@ use unum_proto::model::{ChangeId, ConfigReports, DesiredValue, FeatureLevel, Nod
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_raft::{Group, NodeUpdates, ProposeError};
 
+use super::isolation::Isolation;
 use crate::service::auth::principal::speaks_for;
 
 /// Timeout for sending a node's sealing key to the leader.
 const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The limits of a read of settings.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+const READ_KEYS_MAX: usize = 10_000;
 
 /// Minimum delay between attempts to register a sealing key. Jitter keeps nodes from retrying together.
 const KEY_PAUSE: Duration = Duration::from_secs(1);
@@ -26,12 +32,13 @@ const CONFIRM_WITHIN_MIN_S: u32 = 60;
 #[derive(Debug, Clone)]
 pub struct ConfigService {
     group: Group,
+    pub(crate) isolation: Isolation,
 }
 
 impl ConfigService {
     /// Creates the service for the local replica.
     pub fn new(group: Group) -> Self {
-        Self { group }
+        Self { group, isolation: Isolation::default() }
     }
 
     /// Checks that `who` may act as the node.
@@ -48,10 +55,12 @@ impl ConfigService {
         let first = cursor.updates.is_none();
         let updates = cursor.updates.get_or_insert_with(|| self.group.setting_updates(node));
         loop {
+            let previous = cursor.process;
             // Drop the state before the unbounded wait, or it would keep replaced data in memory.
             let (revision, mut values, mut settled, unconfirmed, sealing) = {
                 let state = self.group.state_reader().newest();
-                let mut values = state.config.to_be_set(node, first);
+                cursor.process = Process::of(&state, node);
+                let mut values = state.requested_values(node, first);
                 values.retain(|value| !state.is_target_held(value.change, &Setting::new(node, &value.key)));
                 (
                     state.revision,
@@ -67,7 +76,13 @@ impl ConfigService {
             if let Some(settled) = &mut settled {
                 settled.retain(|value| is_readable(value) && values.iter().all(|pending| pending.key != value.key));
             }
-            if first || values != cursor.values || settled != cursor.settled || unconfirmed != cursor.unconfirmed {
+            let has_moved = cursor.settled.is_some() && cursor.process != previous;
+            if first
+                || has_moved
+                || values != cursor.values
+                || settled != cursor.settled
+                || unconfirmed != cursor.unconfirmed
+            {
                 cursor.values.clone_from(&values);
                 (cursor.settled, cursor.unconfirmed) = (settled, unconfirmed);
                 return (revision, values);
@@ -81,6 +96,44 @@ impl ConfigService {
                 () = tokio::time::sleep(KEY_PAUSE.mul_f64(rand::random_range(1.0..2.0))), if !is_settled => {}
             }
         }
+    }
+
+    /// Like [`ConfigService::next`], for a client's stream. Fails when the stream must end.
+    pub(crate) async fn next_for_stream(
+        &self,
+        node: &NodeKey,
+        cursor: &mut WatchCursor,
+    ) -> Result<(u64, Vec<DesiredValue>), ProposeError> {
+        let previous = cursor.process;
+        let next = tokio::select! {
+            biased;
+            () = self.isolation.wait() => return Err(ProposeError::Unavailable("this replica has no quorum".into())),
+            next = self.next(node, cursor) => next,
+        };
+        // The lists now describe no process or another one, and would reset this one's settings.
+        if cursor.settled.is_some() && previous.has_settings && cursor.process != previous {
+            return Err(ProposeError::Unavailable(format!("node {node} was removed, or has a new publisher")));
+        }
+        Ok(next)
+    }
+
+    /// The values with which a process starts, and the keys whose secrets it lacks.
+    pub(crate) async fn read(
+        &self,
+        node: &NodeKey,
+        keys: &[String],
+    ) -> Result<(u64, Vec<DesiredValue>, Vec<String>), ProposeError> {
+        if keys.len() > READ_KEYS_MAX {
+            return Err(ProposeError::Refused(format!(
+                "the request has {} keys; the limit is {READ_KEYS_MAX}",
+                keys.len()
+            )));
+        }
+        let state = self.group.read_barrier(Instant::now() + READ_TIMEOUT).await;
+        let state = state.map_err(|error| ProposeError::Unavailable(error.to_string()))?;
+        let values = state.initial_values(node, keys.iter().map(String::as_str).collect());
+        let missing = keys.iter().filter(|key| state.missing_secret(&Setting::new(node, key)).is_some());
+        Ok((state.revision, values, missing.cloned().collect()))
     }
 
     /// Registers the key that encrypts a node's future secrets, if `by` may act as the node. Returns whether it
@@ -161,6 +214,24 @@ pub struct WatchCursor {
     /// The unconfirmed changes, if the node reverts them.
     unconfirmed: Option<Vec<ChangeId>>,
     sealing: Option<Sealing>,
+    pub(crate) process: Process,
+}
+
+/// The process that a node's lists are meant for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Process {
+    pub(crate) epoch: u64,
+    /// Whether it has published its settings. Until then, the lists lack its type's values.
+    pub(crate) has_settings: bool,
+}
+
+impl Process {
+    fn of(state: &State, node: &NodeKey) -> Self {
+        Self {
+            epoch: state.nodes.get(node).map_or(0, |node| node.epoch),
+            has_settings: state.config.since.contains_key(node),
+        }
+    }
 }
 
 impl WatchCursor {

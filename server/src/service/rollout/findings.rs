@@ -1,12 +1,16 @@
 //! Evidence from rules: new findings on the changed nodes, and the rules in the `GUARD` clause.
 
+use unum_catalog::config::{Setting, Target};
+use unum_catalog::pushed_rows;
 use unum_catalog::rbac::Rights;
 use unum_catalog::rules::is_visible;
-use unum_proto::model::NodeKey;
+use unum_common::clock;
+use unum_proto::model::{CONFIG_TABLE, NodeKey};
 use unum_proto::stored::{Finding, RuleStatus, Severity};
 
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
+use super::tables::condition;
 use crate::service::rules::follows_incidents;
 
 /// Rules whose findings are ignored, because the rollout guard checks these conditions itself and allows for planned
@@ -77,6 +81,30 @@ fn effect_of(stage: &Stage<'_>, id: u64, finding: &Finding) -> Option<Effect> {
     }
 }
 
+/// Reports a changed node whose rows of a table say nothing about the change, although the rule `guard` reads them.
+fn stale_input(stage: &Stage<'_>, guard: &str, name: &str) -> Option<Observation> {
+    let table = pushed_rows::table(stage.state, name)?;
+    let is_overdue = stage.current().started_at_us.is_some_and(|at_us| clock::now_us() - at_us > 2 * stage.bake_us());
+    let effect_on = |(setting, target): (&Setting, &Target)| {
+        stage.stage_of(&setting.node).filter(|own| !own.is_forced && target.may_have_changed())?;
+        let node = stage.state.nodes.get(&setting.node)?;
+        if node.status_of(Some(name)) != node.status {
+            return Some((Effect::Gap, setting.node.clone()));
+        }
+        // A node appends to a log only when it has something to add, and pushes its settings before it reports.
+        let rows = table
+            .snapshots
+            .get(&setting.node)
+            .filter(|_| name != CONFIG_TABLE && !table.has_segments(&setting.node))?;
+        let repeated = node.repeated.iter().filter(|one| one.table.as_str() == name).map(|one| one.received_at_us);
+        let is_old = Some(repeated.fold(rows.received_at_us, i64::max)) < target.reported_at_us;
+        is_old.then(|| (if is_overdue { Effect::Gap } else { Effect::Undecided }, setting.node.clone()))
+    };
+    let (effect, node) = stage.targets().filter_map(effect_on).min()?;
+    let summary = format!("cluster_{name} is stale, and rule {guard} reads it");
+    Some(effect.on(&node, summary, format!("SELECT * FROM cluster_{name} WHERE {}", condition(&[&node]))))
+}
+
 /// Reports whether the rollout's rules have run successfully since the change. Until they have, the absence of findings
 /// proves nothing.
 fn coverage(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
@@ -91,6 +119,8 @@ fn coverage(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
         let rule = rules.rule(name).filter(|rule| {
             !rule.is_disabled && rule.definition.as_ref().is_some_and(|own| is_visible(&own.reads, rights))
         });
+        let tables = rule.and_then(|rule| rule.definition.as_ref()).into_iter().flat_map(|own| &own.reads);
+        observations.extend(tables.filter_map(|table| stale_input(stage, name, table)));
         observations.push(match rule {
             None => about(Effect::Gap, name, "is missing, disabled or not readable"),
             Some(rule) if rule.sample_id <= midpoint => about(Effect::Undecided, name, "has not run"),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use unum_catalog::config::rollout::EVIDENCE_MAX;
 use unum_catalog::rbac::Rights;
+use unum_common::clock;
 use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutAction, RolloutEvidence, RolloutState};
 use unum_raft::Group;
 
@@ -12,7 +13,7 @@ use super::counters::Reader;
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
 use super::workload::Workload;
-use super::{findings, health, verdict};
+use super::{findings, health, restarts, verdict};
 
 /// Sampling counts as stopped if there is no sample for two intervals plus this grace period.
 const SAMPLE_GRACE: Duration = Duration::from_secs(10);
@@ -118,6 +119,7 @@ impl Guard {
 
 fn observe_catalog(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
     let mut observations = health::observe(stage);
+    observations.extend(restarts::observe(stage, clock::now_us()));
     observations.extend(findings::observe(stage, rights));
     observations
 }

@@ -8,7 +8,7 @@ use unum_catalog::NodeStatus;
 use unum_catalog::config::{Setting, Target, TargetState, config_row};
 use unum_catalog::pushed_rows::rows;
 use unum_common::clock;
-use unum_proto::model::{ConfigOutcome, NodeKey, ValueRef};
+use unum_proto::model::{ConfigOutcome, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::RolloutState;
 
 use super::observation::{Effect, Observation};
@@ -20,10 +20,19 @@ const APPLY_GRACE_US: i64 = 120_000_000;
 
 pub(super) fn observe(stage: &Stage<'_>) -> Vec<Observation> {
     let restarting: BTreeSet<_> = stage.nodes_with(ConfigOutcome::NeedsRestart).collect();
+    let deploying = deploying_types(stage);
+    let may_be_deployed = |node: &NodeKey| {
+        let has_stopped = stage.state.publishers.get(node).is_some_and(|lease| lease.released);
+        stage.state.follows_type(node) && (has_stopped || deploying.contains(&node.node_type))
+    };
     let observe = |(setting, target): (&Setting, &Target)| {
         let own = stage.stage_of(&setting.node).filter(|own| own.started_at_us.is_some())?;
         // A planned restart is an outage too, and the guard cannot tell how long it should take.
-        let outage = if restarting.contains(&setting.node) { Effect::Gap } else { Effect::Harm };
+        let outage = if restarting.contains(&setting.node) || may_be_deployed(&setting.node) {
+            Effect::Gap
+        } else {
+            Effect::Harm
+        };
         check(stage, setting, target, outage).filter(|observation| observation.effect == Effect::Harm || !own.is_forced)
     };
     let mut observations: Vec<_> = stage.targets().filter_map(observe).collect();
@@ -41,6 +50,15 @@ pub(super) fn observe(stage: &Stage<'_>) -> Vec<Observation> {
     observations
 }
 
+/// The types in which processes have also ended before they were changed.
+fn deploying_types<'a>(stage: &Stage<'a>) -> BTreeSet<&'a NodeName> {
+    let has_ended = |(setting, target): &(&Setting, &Target)| {
+        let is_up = stage.state.nodes.get(&setting.node).is_some_and(|node| node.status == NodeStatus::Up);
+        (!is_up && !target.may_have_changed()) || stage.state.exits(stage.id, &setting.node).unchanged.is_some()
+    };
+    stage.targets().filter(has_ended).map(|(setting, _)| &setting.node.node_type).collect()
+}
+
 /// `outage` is the effect of an outage of a node that has applied the value.
 fn check(stage: &Stage<'_>, setting: &Setting, target: &Target, outage: Effect) -> Option<Observation> {
     let (state, Setting { node, key }) = (stage.state, setting);
@@ -51,7 +69,7 @@ fn check(stage: &Stage<'_>, setting: &Setting, target: &Target, outage: Effect) 
     let delay = if is_overdue { Effect::Gap } else { Effect::Applying };
     let not_applied =
         || check_node(stage, node, Effect::Gap).or_else(|| of_target(delay, format!("the node has not applied {key}")));
-    let is_published = || config_row(state, node, key)?.has(&state.config.desired_of(setting)?.value);
+    let is_published = || config_row(state, node, key)?.has(&state.desired_value(setting)?.value);
     let is_verified = state.target_details(stage.id, setting).is_some_and(|details| details.is_verified);
     match &target.state {
         TargetState::Waiting | TargetState::Cancelled(_) => None,
@@ -125,7 +143,7 @@ fn check_node(stage: &Stage<'_>, key: &NodeKey, outage: Effect) -> Option<Observ
     })
 }
 
-fn status_query(stage: &Stage<'_>, NodeKey { node_type, id }: &NodeKey) -> String {
+pub(super) fn status_query(stage: &Stage<'_>, NodeKey { node_type, id }: &NodeKey) -> String {
     let first = stage.rollout.reference_sample;
     format!(
         "SELECT sampled_at, status FROM history.nodes WHERE sample_id >= {first} AND node_type = '{node_type}' AND id = '{id}'"

@@ -4,6 +4,7 @@
 //! - `guard`: chooses the next step.
 //! - `stage`: the changed nodes. `controls` chooses the nodes to compare them with.
 //! - `health`: evidence from the nodes' reports and status.
+//! - `restarts`: evidence from the processes that end.
 //! - `findings`: evidence from rules.
 //! - `workload`: evidence from the nodes' counters. A `batch` reads them through `counters`, `compare` finds
 //!   regressions, `judge` weighs them, and `evidence` describes them.
@@ -21,6 +22,7 @@ mod health;
 mod judge;
 mod observation;
 mod plan;
+mod restarts;
 mod rounds;
 mod stage;
 mod tables;

@@ -1,5 +1,6 @@
 //! The nodes of a rollout as of its current stage.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
@@ -98,17 +99,24 @@ impl<'a> Stage<'a> {
         own.filter_map(|(_, target)| target.reported_at).max().unwrap_or(0)
     }
 
+    pub(super) fn bake_us(&self) -> i64 {
+        self.rollout.bake_s as i64 * 1_000_000
+    }
+
+    /// Returns `None` for a stage that has not started.
+    pub(super) fn standing(&self, index: u32) -> Option<Standing> {
+        match index.cmp(&self.rollout.stage) {
+            Ordering::Greater => None,
+            Ordering::Equal => Some(Standing::Current),
+            Ordering::Less if self.rollout.stages[index as usize].is_forced => Some(Standing::Forced),
+            Ordering::Less => Some(Standing::Passed),
+        }
+    }
+
     /// The changed nodes of all stages so far, sorted.
     pub(super) fn subjects(&self) -> Vec<Subject> {
         let subject = |node: &NodeKey| {
-            let index = *self.indexes.get(node).filter(|index| **index <= self.rollout.stage)?;
-            let standing = if index == self.rollout.stage {
-                Standing::Current
-            } else if self.rollout.stages[index as usize].is_forced {
-                Standing::Forced
-            } else {
-                Standing::Passed
-            };
+            let standing = self.standing(*self.indexes.get(node)?)?;
             Some(Subject { class: self.class_of(node), standing, node: node.clone() })
         };
         let subjects: BTreeSet<_> = self.nodes_with(ConfigOutcome::Applied).filter_map(subject).collect();

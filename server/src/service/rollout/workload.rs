@@ -97,7 +97,10 @@ impl Workload {
         let tested = &classes(subjects, Standing::Passed) | &self.active;
         let current = classes(subjects, Standing::Current);
         if current.is_empty() {
-            let is_canary = stage.next_nodes().any(|node| !tested.contains(&stage.class_of(node)));
+            // Completing would give a service's new nodes a value that no remaining node has tested.
+            let is_for_service = stage.state.type_keys_of(stage.id).any(|key| stage.state.declaration(key).is_some());
+            let is_canary = (subjects.is_empty() && is_for_service)
+                || stage.next_nodes().any(|node| !tested.contains(&stage.class_of(node)));
             is_canary.then_some("the nodes of this stage were removed")
         } else if !classes(measured, Standing::Current).is_subset(&tested) {
             Some("the changed nodes are idle, or were idle before the rollout")

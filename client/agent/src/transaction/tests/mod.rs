@@ -35,6 +35,23 @@ async fn rollback_restores_side_effects_temporary_values_and_entries_after_an_ag
 }
 
 #[tokio::test]
+async fn rollback_restores_the_record_of_its_own_cluster() {
+    let mut agent = Agent::new();
+    let of_cluster = |id: u64, value| {
+        let mut updates = change(1, &[("plain", value)]);
+        updates[0].cluster = std::num::NonZero::new(id).map(Into::into);
+        updates
+    };
+    agent.apply(&of_cluster(1, "2")).await;
+    agent.restart();
+    let before = agent.state();
+    let reused_id = of_cluster(2, "3");
+    agent.apply(&reused_id).await;
+    agent.apply(&rollback(&reused_id, &before.0, false)).await;
+    assert_eq!(agent.state(), before);
+}
+
+#[tokio::test]
 async fn enforcing_a_value_keeps_the_first_record() {
     let mut agent = Agent::new();
     let before = agent.state();

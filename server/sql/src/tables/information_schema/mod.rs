@@ -47,6 +47,7 @@ pub mod views;
 
 use super::entry::{self, Entry};
 use super::read_context::SystemTable;
+use super::unum::config::services;
 
 /// The tables of this module.
 pub const TABLES: &[&SystemTable] = &entry::tables::<{ ENTRIES.len() }>(&[ENTRIES]);
@@ -77,6 +78,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::small(&history::RETENTION),
     Entry::small(&history::TABLES),
     Entry::small(&history::USAGE),
+    Entry::streamed(&services::TABLE, services::rows),
     Entry::streamed(&cluster_info::TABLE, cluster_info::rows),
     Entry::pushed(&cluster_config::TABLE),
     Entry::pushed(&cluster_hardware::TABLE),

@@ -57,6 +57,7 @@ pub(super) fn routes(
         .route("/v1/ingest/register", post(register))
         .route("/v1/ingest/publish", post(publish))
         .route("/v1/ingest/release", post(release))
+        .route("/v1/config/read", post(settings::read))
         .route("/v1/config/watch", post(settings::watch))
         .route("/v1/config/report", post(report))
         .with_state(Arc::new(PublisherApi { api, publishing, pool, overload: overload.clone(), client_slots, stop }))

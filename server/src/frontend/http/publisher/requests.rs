@@ -196,6 +196,16 @@ impl From<TableSnapshot> for wire::TableSnapshot {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
+pub(super) struct Read {
+    pub node: NodeKey,
+    pub keys: Vec<String>,
+    /// As in [`Watch`].
+    #[serde(default, deserialize_with = "from_base64")]
+    pub opening_key: Vec<u8>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct Watch {
     pub node: NodeKey,
     #[serde(default, deserialize_with = "from_base64")]

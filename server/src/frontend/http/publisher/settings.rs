@@ -1,4 +1,4 @@
-//! `/v1/config/watch`: a node's desired settings as a stream of JSON lines.
+//! `/v1/config/read` and `/v1/config/watch`: a node's desired settings, once or as a stream of JSON lines.
 //!
 //! A stream lasts as long as its node, so it gives up its slot among the port's few connections and counts as a gRPC
 //! client's connection. While idle, it costs a socket and a timer.
@@ -20,7 +20,7 @@ use unum_proto::pki::sealed_secret::{OpeningKey, Sealed};
 use unum_proto::wire;
 use unum_raft::ProposeError;
 
-use super::{PublisherApi, parse, requests};
+use super::{PublisherApi, parse, requests, respond};
 use crate::frontend::connections::SlotHandle;
 use crate::frontend::http::auth::Caller;
 use crate::frontend::http::problem::Problem;
@@ -30,6 +30,27 @@ use crate::frontend::mysql::error::{Failure, TOO_MANY};
 /// An idle stream sends an empty line this often, so that both ends and any proxy can tell that it is alive.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 
+const OPENING_KEY_MISUSED: &str = "opening_key requires TLS and replaces sealing_key; omit it";
+
+pub(super) async fn read(
+    State(api): State<Arc<PublisherApi>>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Result<Response, Problem> {
+    let call = api.receive(&caller, request).await?;
+    let requests::Read { node, keys, opening_key } = parse(&call.body)?;
+    let recipient = Recipient::new(&api, &caller, &node, &opening_key)?;
+    let request = wire::SettingsRequest { node: Some((&recipient.node).into()), keys };
+    let wire::SettingsReply { revision, mut values, mut missing } =
+        api.publishing.read_settings(&call.who, request).await?;
+    // A client without a key would apply an encrypted value literally.
+    let is_unreadable =
+        |one: &mut wire::ConfigDesiredValue| recipient.opening_key.is_none() && Sealed::of_text(&one.value).is_some();
+    missing.extend(values.extract_if(.., is_unreadable).map(|one| one.key));
+    let values: Json = values.into_iter().map(|value| recipient.value_to_json(value)).collect();
+    Ok(respond(&json!({"revision": revision, "values": values, "missing": missing})))
+}
+
 pub(super) async fn watch(
     State(api): State<Arc<PublisherApi>>,
     Extension(caller): Extension<Caller>,
@@ -37,28 +58,20 @@ pub(super) async fn watch(
     request: Request,
 ) -> Result<Response, Problem> {
     let call = api.receive(&caller, request).await?;
-    // Other routes allow plaintext on loopback. A value set before authentication was enabled may be a bare secret.
-    if api.api.log_ins.is_needed() && !caller.is_tls {
-        return Err(Problem::forbidden("settings are sent only over TLS; connect with https://"));
-    }
     let requests::Watch { node, sealing_key, opening_key, in_memory } = parse(&call.body)?;
-    let invalid = |invalid: Invalid| Problem::wrong(invalid.to_string());
-    let node = NodeKey::parse(&node.node_type, &node.id).map_err(invalid)?;
-    let opening_key = match opening_key.as_slice() {
-        [] => None,
-        _ if !caller.is_tls || !sealing_key.is_empty() => {
-            return Err(Problem::wrong("opening_key requires TLS and replaces sealing_key; omit it"));
-        }
-        bytes => Some(OpeningKey::try_from(bytes).map_err(invalid)?),
-    };
-    let sealing_key = opening_key.as_ref().map_or(sealing_key, |key| key.sealing().as_bytes().to_vec());
-    let request = wire::ConfigWatchRequest { node: Some((&node).into()), sealing_key, in_memory, reverts: false };
+    let recipient = Recipient::new(&api, &caller, &node, &opening_key)?;
+    if recipient.opening_key.is_some() && !sealing_key.is_empty() {
+        return Err(Problem::wrong(OPENING_KEY_MISUSED));
+    }
+    let sealing_key = recipient.opening_key.as_ref().map_or(sealing_key, |key| key.sealing().as_bytes().to_vec());
+    let request =
+        wire::ConfigWatchRequest { node: Some((&recipient.node).into()), sealing_key, in_memory, reverts: false };
     let desired = api.publishing.watch(call.who.clone(), request).await?;
     let evicted = connection.move_to(&api.client_slots).map_err(|message| {
         Problem::new(StatusCode::TOO_MANY_REQUESTS, Failure { code: TOO_MANY.0, state: TOO_MANY.1, message })
     })?;
 
-    let lines = Lines { api: Arc::clone(&api), who: call.who.clone(), node, opening_key, desired, connection };
+    let lines = Lines { api: Arc::clone(&api), who: call.who.clone(), recipient, desired, connection };
     let lines =
         stream::unfold(Some(lines), Lines::step).take_until(evicted).take_until(api.stop.clone().cancelled_owned());
     let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CACHE_CONTROL, "no-store"), (ACCEL_BUFFERING, "no")];
@@ -68,8 +81,7 @@ pub(super) async fn watch(
 struct Lines {
     api: Arc<PublisherApi>,
     who: Principal,
-    node: NodeKey,
-    opening_key: Option<OpeningKey>,
+    recipient: Recipient,
     desired: BoxStream<'static, Result<wire::ConfigDesired, ProposeError>>,
     connection: SlotHandle,
 }
@@ -80,8 +92,8 @@ impl Lines {
         let mut lines = lines?;
         let next = tokio::time::timeout(HEARTBEAT_INTERVAL, lines.desired.next()).await;
         let line = match next {
-            Ok(desired) => desired?.map(|desired| format!("{}\n", lines.to_json(desired)).into_bytes()),
-            Err(_) => lines.api.publishing.permit(&lines.who, &lines.node).await.map(|()| b"\n".to_vec()),
+            Ok(desired) => desired?.map(|desired| format!("{}\n", lines.recipient.to_json(desired)).into_bytes()),
+            Err(_) => lines.api.publishing.permit(&lines.who, &lines.recipient.node).await.map(|()| b"\n".to_vec()),
         };
         // A revocation closes the connection at its next read, which a pipelined request can put off.
         if lines.connection.is_closing() {
@@ -95,12 +107,34 @@ impl Lines {
             }
         })
     }
+}
+
+/// The node that values are sent to.
+struct Recipient {
+    node: NodeKey,
+    opening_key: Option<OpeningKey>,
+}
+
+impl Recipient {
+    fn new(api: &PublisherApi, caller: &Caller, node: &requests::NodeKey, opening_key: &[u8]) -> Result<Self, Problem> {
+        // Other routes allow plaintext on loopback. A value set before authentication was enabled may be a bare secret.
+        if api.api.log_ins.is_needed() && !caller.is_tls {
+            return Err(Problem::forbidden("settings are sent only over TLS; connect with https://"));
+        }
+        let invalid = |invalid: Invalid| Problem::wrong(invalid.to_string());
+        let opening_key = match opening_key {
+            [] => None,
+            _ if !caller.is_tls => return Err(Problem::wrong(OPENING_KEY_MISUSED)),
+            bytes => Some(OpeningKey::try_from(bytes).map_err(invalid)?),
+        };
+        Ok(Self { node: NodeKey::parse(&node.node_type, &node.id).map_err(invalid)?, opening_key })
+    }
 
     fn to_json(&self, desired: wire::ConfigDesired) -> Json {
-        let wire::ConfigDesired { revision, values, settled, complete, .. } = desired;
+        let wire::ConfigDesired { revision, values, settled, complete, epoch, .. } = desired;
         let [values, settled] =
             [values, settled].map(|list| list.into_iter().map(|value| self.value_to_json(value)).collect::<Json>());
-        json!({"revision": revision, "values": values, "settled": settled, "complete": complete})
+        json!({"revision": revision, "values": values, "settled": settled, "complete": complete, "epoch": epoch})
     }
 
     fn value_to_json(&self, desired: wire::ConfigDesiredValue) -> Json {

@@ -103,10 +103,11 @@ impl Quotas {
         let (limits, key) = (self.limits.get(), &push.node.key);
         let catalog_bytes = group.cluster_capacity(limits.catalog_bytes);
         let of_node = limits.node_bytes.saturating_sub(state.held_by(key).bytes + state.unfinished_bytes(key));
-        let mut room = of_node.min(catalog_bytes.saturating_sub(state.bytes()));
+        let mut room = of_node.min(catalog_bytes.saturating_sub(state.charged_bytes()));
         let share = share_of_bytes(catalog_bytes);
-        if state.bytes() + room > share {
-            room = room.min(share.saturating_sub(self.of_addresses.bytes(state, &push.node.ip).min(state.bytes())));
+        if state.charged_bytes() + room > share {
+            room = room
+                .min(share.saturating_sub(self.of_addresses.bytes(state, &push.node.ip).min(state.charged_bytes())));
         }
         let of_table = |delta: &TableDelta| {
             let held = state.held_of(&delta.table, key);
@@ -190,7 +191,7 @@ impl Limits {
             |table: &TableSnapshot| state.tables.get(&table.schema.name).is_none_or(|known| known.snapshots.is_empty());
         let is_plain = |table: &TableSnapshot| table.placement == Default::default();
         let comes = push.tables.iter().map(bytes).sum::<u64>();
-        let has_room = state.bytes() + comes <= self.node_bytes.min(share_of_bytes(self.catalog_bytes));
+        let has_room = state.charged_bytes() + comes <= self.node_bytes.min(share_of_bytes(self.catalog_bytes));
         let is_known = |table: &TableSnapshot| !is_new(table) && new_columns(table, state).next().is_none();
         if has_room && push.tables.iter().all(|table| is_known(table) && is_plain(table)) {
             return stamped;
@@ -286,7 +287,7 @@ impl Limits {
         if own + more > self.node_bytes {
             return Some(over(format!("node {key}"), own, self.node_bytes, "node_bytes_max"));
         }
-        let all = state.bytes() + *grows;
+        let all = state.charged_bytes() + *grows;
         if all + more > self.catalog_bytes {
             return Some(over("the catalog".to_owned(), all, self.catalog_bytes, "catalog_bytes_max"));
         }

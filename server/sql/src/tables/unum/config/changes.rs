@@ -2,6 +2,7 @@
 
 use unum_catalog::State;
 use unum_catalog::config::{ConfigChange, Kind, Phase, Target, TargetState};
+use unum_catalog::rbac::TableVisibility;
 use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::stored::RolloutState;
 use unum_proto::typed_rows;
@@ -45,7 +46,7 @@ typed_rows! {
 pub static TABLE: SystemTable = SystemTable {
     schema: DEFAULT_SCHEMA,
     name: "config_changes",
-    comment: "Configuration changes: up to 1000, including all that are in progress or that new nodes inherit",
+    comment: "Configuration changes: up to 1000 recent ones, and all that are in progress or whose values are still desired",
     columns: COLUMNS,
     reads: Reads::Nothing,
     rows: |view| rows(view).collect(),
@@ -74,10 +75,20 @@ fn is_applied(state: &TargetState) -> bool {
 }
 
 /// Whether the reader may see change `id`. A change reveals its values, so the reader needs access to all of its target
-/// nodes.
+/// nodes or, if it has none, to its types.
 pub(crate) fn is_shown(view: &ReadContext, id: ChangeId) -> bool {
-    let mut targets = view.state.config.targets.get(&id).into_iter().flatten();
-    targets.all(|(setting, _)| view.shows_settings_of(&TABLE, &setting.node))
+    if let Some(targets) = view.state.config.targets.get(&id) {
+        return targets.keys().all(|setting| view.shows_settings_of(&TABLE, &setting.node));
+    }
+    let mut types = view.state.type_keys_of(id).peekable();
+    match types.peek() {
+        Some(_) => types.all(|(node_type, _)| view.shows_type(TABLE.name, node_type)),
+        // A rollback's statement has no values.
+        None => {
+            view.rights().seen(TABLE.name) == TableVisibility::All
+                || view.state.config.changes.get(&id).is_some_and(|change| change.kind != Kind::Set)
+        }
+    }
 }
 
 pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {

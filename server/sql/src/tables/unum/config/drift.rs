@@ -6,9 +6,10 @@ use unum_catalog::State;
 use unum_catalog::config::{ConfigRow, Database, Desired, Setting, TargetState, config_row, config_rows};
 use unum_history::{Refused, Reservation};
 use unum_proto::model::secrets::is_secret;
-use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, NodeKey, Row};
+use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, MASK, NodeKey, Row};
 use unum_proto::typed_rows;
 
+use super::changes::is_failed;
 use super::per_node::is_comparable;
 use super::{shown, wanted};
 use crate::syntax::names::DEFAULT_SCHEMA;
@@ -24,7 +25,7 @@ typed_rows! {
     "expected": Text, "Value set by a change, or the most common value for the node type; NULL in a tie" => drift.expected;
     "actual": Text, "Value in the node's last push" => drift.actual;
     "change_id": UInt64, "ID of the change that set the desired value" => drift.change;
-    "state": Text, "State of that change on the node" => drift.state;
+    "state": Text, "State of that change on the node, or missing secret" => drift.state;
 }
 
 /// One row per setting and drift reason.
@@ -91,28 +92,48 @@ struct Drift<'a> {
 
 fn from_desired(view: &ReadContext) -> impl Iterator<Item = Row> {
     let state: &State = &view.state;
-    let nodes = state.config.desired.iter().filter(move |(node, _)| view.shows_settings_of(&TABLE, node));
-    nodes.flat_map(move |(node, desired)| {
-        let mut rows = Vec::new();
-        for (key, desired) in desired {
-            let actual = state.config.since.get(node).and_then(|_| config_row(state, node, key));
-            let actual = actual.as_ref();
-            let has = actual.map_or(Some(false), |actual| actual.has(&desired.value));
-            let Some(of_change) = rollout_state(state, node, key, desired) else { continue };
-            if has == Some(false) {
-                let secret = is_secret(key) || actual.is_some_and(|actual| actual.secret);
-                let drift = Drift {
-                    reason: "desired",
-                    expected: Some(wanted(&desired.value, secret)),
-                    actual: shown(actual.and_then(|row| row.value), secret),
-                    change: Some(desired.change),
-                    state: Some(of_change),
-                };
-                rows.push(row(node, key, &drift));
-            }
+    let nodes = state.config.since.keys().filter(move |node| view.shows_settings_of(&TABLE, node));
+    nodes.flat_map(|node| state.desired_settings(node)).filter_map(|setting| drift_of(state, &setting))
+}
+
+fn drift_of(state: &State, setting: &Setting) -> Option<Row> {
+    let Setting { node, key } = setting;
+    let actual = config_row(state, node, key);
+    let secret = is_secret(key) || actual.as_ref().is_some_and(|actual| actual.secret);
+    let drift = |expected: &str, change, of_change| {
+        let actual = shown(actual.as_ref().and_then(|row| row.value), secret);
+        row(
+            node,
+            key,
+            &Drift {
+                reason: "desired",
+                expected: Some(expected),
+                actual,
+                change: Some(change),
+                state: Some(of_change),
+            },
+        )
+    };
+    let is_service = state.follows_type(node);
+    if let Some(change) = state.missing_secret(setting).filter(|_| is_service && actual.is_some()) {
+        return Some(drift(MASK, change, "missing secret"));
+    }
+    let desired = state.desired_value(setting)?;
+    let target = state.target(desired.change, setting);
+    let differs = match &actual {
+        // A secret cannot be compared, so the node's report counts.
+        Some(actual) => {
+            actual.has(&desired.value).map_or(is_service && target.is_some_and(|one| is_failed(&one.state)), |has| !has)
         }
-        rows
-    })
+        // The nodes of a type need not all have the same keys.
+        None => !is_service || target.is_some(),
+    };
+    let of_change = match target {
+        None if is_service => "pending",
+        _ => rollout_state(state, node, key, &desired)?,
+    };
+    let secret = secret || target.is_some_and(|target| target.secret);
+    differs.then(|| drift(wanted(&desired.value, secret), desired.change, of_change))
 }
 
 /// The rollout state of a desired value. Returns `None` if the node has not pushed since it reported applying the

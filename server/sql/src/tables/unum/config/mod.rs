@@ -6,6 +6,7 @@ pub mod drift;
 pub mod history;
 mod per_node;
 mod preview;
+pub(crate) mod services;
 
 use unum_proto::model::secrets::is_secret_value;
 use unum_proto::model::{ConfigValue, MASK};

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 
 use unum_proto::model::{ChangeId, ConfigOutcome, DesiredValue, NodeKey};
 
-use super::TARGETS_MAX;
-use super::records::{ConfigRecord, ConfigRecordKey, Desired, Setting, Target, TargetState};
-use super::rows::{config_row, config_rows};
 use crate::State;
 use crate::apply::Transition;
+use crate::config::TARGETS_MAX;
+use crate::config::records::{ConfigRecord, ConfigRecordKey, Desired, Setting, Target, TargetState};
+use crate::config::rows::{config_row, config_rows};
 
 /// The number of removed nodes' targets that are deleted at once. Finding them scans the change, so that happens only
 /// once in this many new targets.
@@ -20,7 +20,7 @@ const PRUNED_TARGETS: usize = 1_000;
 
 impl State {
     /// Every value that a node should be running with, including those that it has reported, ordered by change and key.
-    pub fn current_values(&self, node: &NodeKey) -> Vec<DesiredValue> {
+    pub(in crate::config) fn current_values_at_level_4(&self, node: &NodeKey) -> Vec<DesiredValue> {
         let own = self.config.desired.get(node).into_iter().flatten();
         let mut current: BTreeMap<&str, Desired> =
             own.map(|(key, desired)| (key.as_str(), Desired::clone(desired))).collect();
@@ -36,12 +36,8 @@ impl State {
         values
     }
 
-    pub(super) fn target(&self, change: ChangeId, setting: &Setting) -> Option<&Target> {
-        self.config.targets.get(&change)?.get(setting).map(|target| target.as_ref())
-    }
-
     /// The type's value for a node, if it is newer than the node's own.
-    fn inherited(&self, setting: &Setting) -> Option<Desired> {
+    pub(in crate::config) fn inherited(&self, setting: &Setting) -> Option<Desired> {
         let own = self.config.desired_of(setting).map(|own| own.change);
         self.inheritable(setting).next().filter(|of_type| Some(of_type.change) > own)
     }
@@ -58,7 +54,7 @@ impl State {
         })
     }
 
-    fn applies_to(&self, change: ChangeId, setting: &Setting) -> bool {
+    pub(super) fn applies_to(&self, change: ChangeId, setting: &Setting) -> bool {
         let Some(target) = self.target(change, setting) else { return self.is_released(change) };
         match target.state {
             // A canary keeps its value when it is replaced.
@@ -73,17 +69,11 @@ impl State {
             _ => self.is_released(change),
         }
     }
-
-    fn is_in_started_stage(&self, change: ChangeId, node: &NodeKey) -> bool {
-        let name = node.to_string();
-        let mut stages = self.active_rollout(change).into_iter().flat_map(|rollout| &rollout.stages);
-        stages.any(|stage| stage.started_at_us.is_some() && stage.nodes.contains(&name))
-    }
 }
 
 impl Transition<'_> {
     /// If a report concerns a value that the node inherits, makes the node a pending target, which the report decides.
-    pub(super) fn join_inherited_change(&mut self, change: ChangeId, setting: &Setting, attempt: u32) {
+    pub(in crate::config) fn join_inherited_change(&mut self, change: ChangeId, setting: &Setting, attempt: u32) {
         let Some(Desired { value, .. }) = self.state.inherited(setting).filter(|of_type| of_type.change == change)
         else {
             return;
