@@ -19,6 +19,7 @@ REPLIES = {
     "/v1/query": {"columns": [], "rows": [], "revision": 1, "replica": 1, "warnings": []},
     "/v1/ingest/register": {"epoch": 1},
     "/v1/ingest/release": {"released": True},
+    "/v1/config/read": {"revision": 1, "values": [], "missing": []},
     PUBLISH: {"feature_level": 4, "accepted": {"revision": 1, "duplicate": False, "refused": [], "notes": []}},
     WATCH: {"revision": 1, "complete": True, "values": [], "settled": []},
 }

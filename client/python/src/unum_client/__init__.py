@@ -6,7 +6,7 @@ DB-API 2.0 interface.
 
 from ._client import Ack, Client, Result
 from ._diagnostic import Diagnostic
-from ._node import Node, NodeStatus, Setting
+from ._node import Node, NodeStatus, Setting, SettingsOrigin
 from ._values import Column, Row
 from ._watch import Batch
 from .dbapi import connect
@@ -42,5 +42,6 @@ __all__ = [
     "Result",
     "Row",
     "Setting",
+    "SettingsOrigin",
     "connect",
 ]

@@ -2,8 +2,10 @@
 
 import os
 import re
+from contextlib import ExitStack
 
 import pytest
+from support import Program, python
 
 from unum_client import Node
 
@@ -44,3 +46,16 @@ def prelude(name, endpoint, certs):
         "from unum_client import Node, Setting\n"
         f"def new_node(node_id='a', **options): return Node({endpoint!r}, {name!r}, node_id, **{options} | options)\n"
     )
+
+
+@pytest.fixture
+def run_program(prelude):
+    """Runs code after the prelude in a new process, which then stays until the test ends."""
+    with ExitStack() as stack:
+
+        def run(code):
+            program = Program(stack.enter_context(python("-c", prelude + code + Program.LOOP)))
+            assert program.eval("True")
+            return program
+
+        yield run

@@ -1,10 +1,13 @@
 """Helpers of the tests of `Node`."""
 
+import ast
 import os
+import random
+import socket
 import subprocess
 import sys
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from unum_client import ProgrammingError
@@ -13,14 +16,17 @@ PACKAGE = Path(__file__).parents[2]
 # Runs the long cases at their full size.
 FULL = bool(os.environ.get("UNUM_TEST_FULL"))
 WAIT_TIMEOUT_S = 30
+# Between the ports of the harness and those that the kernel gives to outgoing connections.
+FIRST_PORT = int(os.environ.get("TEST_FIRST_PORT", "32000"))
+PORTS = range(FIRST_PORT, FIRST_PORT + 700)
 
 
-def until(poll):
+def until(poll, timeout_s=WAIT_TIMEOUT_S, pause_s=0.05):
     """Returns the first true result."""
-    deadline = time.monotonic() + WAIT_TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     while not (result := poll()):
-        assert time.monotonic() < deadline, f"still {result!r} after {WAIT_TIMEOUT_S} s"
-        time.sleep(0.05)
+        assert time.monotonic() < deadline, f"still {result!r} after {timeout_s} s"
+        time.sleep(pause_s)
     return result
 
 
@@ -48,6 +54,35 @@ def assert_nobody_is_paged(client, node_type):
 
 def logged(caplog, node_type):
     return [record.getMessage() for record in caplog.records if record.getMessage().startswith(f"node {node_type}/")]
+
+
+def free_port():
+    for port in random.sample(PORTS, len(PORTS)):
+        with suppress(OSError), socket.socket() as probe:
+            probe.bind(("127.0.0.1", port))
+            return port
+    raise AssertionError(f"no port in {PORTS} is free")
+
+
+class Program:
+    """A process that ends with `LOOP`, and so evaluates the test's expressions."""
+
+    LOOP = "\nfor line in sys.stdin: print(repr(eval(line)))"
+
+    def __init__(self, process):
+        self.process = process
+
+    def eval(self, expression):
+        print(expression, file=self.process.stdin, flush=True)
+        return ast.literal_eval(self.process.stdout.readline())
+
+    def stop(self):
+        self.process.stdin.close()
+        assert self.process.wait(WAIT_TIMEOUT_S) == 0
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
 
 
 @contextmanager

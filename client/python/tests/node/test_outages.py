@@ -123,6 +123,47 @@ def test_outage_logs_one_line_at_its_start_and_one_at_its_end(replicas, client, 
     assert not select(client, "SELECT message FROM cluster_agents WHERE node_type = ?", name)
 
 
+def test_start_during_an_outage_has_the_values_of_the_file(replicas, client, name, run_program, tmp_path):
+    def start(node_id, path):
+        return run_program(f"""
+level = Setting("info")
+size = Setting(1)
+node = new_node({node_id!r}, settings_file={path!r}).setting("level", level).setting("size", size).start()
+""")
+
+    def state(program, timeout_s):
+        return program.eval(f"node.wait_for_settings({timeout_s}).name, level.get(), size.get()")
+
+    path = str(tmp_path / "settings.json")
+    first = start("a", path)
+    first.eval("node.push_now(timeout=30)")
+    client.query(f"SET CONFIG {name} level = 'debug', size = 2 WAIT")
+    first.stop()
+    client.query(f"RESET CONFIG {name} size")
+    replicas.kill()
+
+    with_file = start("a", path)
+    without_file = start("b", None)
+    assert state(with_file, 3) == ("FILE", "debug", 2)
+    assert state(without_file, 0.2) == ("DEFAULTS", "info", 1)
+    replicas.start()
+    assert state(with_file, 30) == state(without_file, 30) == ("CLUSTER", "debug", 1)
+
+
+def test_lost_quorum_changes_no_value(replicas, client, new_node, name):
+    leader, endpoints = replicas.leader_first()
+    seen = []
+    node = new_node(endpoints=endpoints.split(",")[0], interval=1)
+    node.setting("level", Setting("info", on_change=seen.append)).start(wait=30)
+    client.query(f"SET CONFIG {name} level = 'debug' WAIT")
+    replicas.kill(*replicas.described.keys() - {leader})
+    until(lambda: node.status().error)
+    replicas.start()
+    client.query(f"SET CONFIG {name} level = 'warn'")
+    until(lambda: "warn" in seen)
+    assert seen == ["debug", "warn"]
+
+
 def test_outage_does_not_grow_memory(replicas, new_node, name):
     collected = threading.Semaphore(0)
 

@@ -1,6 +1,7 @@
 """Crashes, forks and workers on a real replica."""
 
 import os
+import subprocess
 from contextlib import ExitStack
 
 import pytest
@@ -91,6 +92,25 @@ if __name__ == "__main__":
     with python(tmp_path / "program.py", method) as process:
         assert process.stdout.readline() == "None\n"
         assert select(client, "SELECT id, status FROM nodes WHERE node_type = ?", name) == [("a-0", "up")]
+
+
+@pytest.mark.parametrize(("in_child", "warnings"), [("pass", 1), ("node.start()", 0)])
+def test_forked_child_warns_once_of_an_inactive_setting(prelude, in_child, warnings):
+    program = f"""
+level = Setting("info")
+unregistered = Setting(0)
+node = new_node(workers=True).setting("level", level).start(wait=30)
+if os.fork():
+    assert os.wait()[1] == 0
+else:
+    {in_child}
+for _ in range(3):
+    assert level.get() == "info" and unregistered.get() == 0
+"""
+    with python("-c", prelude + program, stderr=subprocess.PIPE) as process:
+        _, log = process.communicate(timeout=60)
+    assert process.returncode == 0
+    assert log.count("is read in forked process") == log.count("setting level is read") == warnings
 
 
 def test_workers_reuse_numbers_and_remove_killed_siblings(client, name, prelude):

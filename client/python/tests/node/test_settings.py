@@ -1,8 +1,10 @@
 """A node's settings on a real replica."""
 
+import inspect
 import itertools
 import shutil
 import threading
+from concurrent.futures import Future
 from contextlib import suppress
 from datetime import timedelta
 from enum import Enum
@@ -11,8 +13,8 @@ from unittest.mock import patch
 import pytest
 from support import logged, select, until
 
-from unum_client import DatabaseError, OperationalError, Setting
-from unum_client._node import desired, stream
+from unum_client import DatabaseError, InterfaceError, OperationalError, Setting, SettingsOrigin
+from unum_client._node import applier, desired, stream
 from unum_client._node.lease import Lease
 from unum_client._node.problems import Problems
 
@@ -100,8 +102,54 @@ def test_bad_value_is_rejected_and_changes_nothing(client, new_node, change, opt
     assert size.get() == 2
 
 
+def test_status_has_a_rejection_until_the_next_value(new_node, change):
+    node = new_node().setting("size", Setting(1, validate=at_most_ten)).setting("other", Setting(0)).start(wait=30)
+    change("size", 2)
+    change("size", 11)
+    # The node has followed the message with the previous value once it reports a later change.
+    change("other", 1)
+    assert node.status().setting_errors == {"size": "ValueError: at most 10"}
+    change("size", 3)
+    assert node.status().setting_errors == {}
+
+
+@pytest.mark.parametrize("option", ["validate", "on_change"])
+def test_returned_coroutine_is_closed_and_rejects_the_value(client, new_node, change, option):
+    async def resize():
+        pass
+
+    coroutine = resize()
+    size = Setting(1, **{option: lambda _: coroutine})
+    new_node().setting("size", size).start(wait=30)
+    [(state, error)] = outcomes(client, change("size", 2))
+    assert state == "rejected" and error.startswith(f"{option} returned a coroutine")
+    assert size.get() == 1
+    assert inspect.getcoroutinestate(coroutine) == inspect.CORO_CLOSED
+
+
+def test_callback_may_return_a_future(client, new_node, change):
+    new_node().setting("size", Setting(1, on_change=lambda _: Future())).start(wait=30)
+    assert outcomes(client, change("size", 2))[0][0] == "applied"
+
+
+def test_waiting_for_settings_needs_no_lease(client, new_node, change):
+    new_node().setting("level", Setting("info")).start(wait=30)
+    change_id = change("level", "debug")
+    level = Setting("info")
+    node = new_node().setting("level", level)
+    with pytest.raises(InterfaceError, match="call start"):
+        node.wait_for_settings(0)
+    assert node.start().wait_for_settings(30) is SettingsOrigin.CLUSTER
+    assert level.get() == "debug"
+    assert not node.status().is_publishing
+
+    rejecting = new_node().setting("level", Setting("info", choices=["info"])).start(wait=30)
+    assert rejecting.status().setting_errors == {"level": "ValueError: expected one of info"}
+    assert outcomes(client, change_id)[0][0] == "applied"
+
+
 def test_hanging_callback_holds_up_only_its_setting(client, new_node, change, monkeypatch):
-    monkeypatch.setattr(desired, "APPLY_TIMEOUT_S", 0.5)
+    monkeypatch.setattr(applier, "APPLY_TIMEOUT_S", 0.5)
     gate, calls = threading.Event(), []
     slow, other = Setting(0, on_change=lambda value: (calls.append(value), gate.wait())), Setting(0)
     node = new_node().setting("slow", slow).setting("other", other).start()
@@ -118,7 +166,7 @@ def test_hanging_callback_holds_up_only_its_setting(client, new_node, change, mo
 
 
 def test_late_rejection_is_reported_and_the_default_is_not_validated(client, new_node, name, change, monkeypatch):
-    monkeypatch.setattr(desired, "APPLY_TIMEOUT_S", 0.5)
+    monkeypatch.setattr(applier, "APPLY_TIMEOUT_S", 0.5)
     gate, calls = threading.Event(), []
     size = Setting(0, validate=lambda value: (calls.append(value), gate.wait(), value == 2)[-1])
     new_node().setting("size", size).setting("other", Setting(0)).start().push_now()
@@ -127,7 +175,8 @@ def test_late_rejection_is_reported_and_the_default_is_not_validated(client, new
     others = itertools.count(1)
     until(lambda: change("other", next(others)) and outcomes(client, late)[0][0] == "rejected")
     client.query(f"ROLLBACK CHANGE {change('size', 2)} WAIT")
-    assert size.get() == 0 and calls == [1, 2]
+    # A rejected value is validated again if another key of its message has changed.
+    assert size.get() == 0 and calls in ([1, 2], [1, 1, 2])
 
 
 def test_restarted_and_new_nodes_start_with_the_current_value(new_node, change):
@@ -196,13 +245,13 @@ def test_value_is_applied_after_a_hung_callback_despite_many_reconnects():
         wanted.follow({"complete": True, "values": [], "settled": [], kind: [entry]})
         return wanted.unsent["size"]["outcome"]
 
-    with patch.object(desired, "APPLY_TIMEOUT_S", 0.01):
-        assert deliver("values", 1, 0) == desired.FAILED
+    with patch.object(applier, "APPLY_TIMEOUT_S", 0.01):
+        assert deliver("values", 1, 0) == applier.FAILED
     # Each new stream asks for the failed value again.
     for attempts in range(2 * desired.RETRIES_MAX):
-        assert deliver("values", 2, attempts) == desired.FAILED
+        assert deliver("values", 2, attempts) == applier.FAILED
     gate.set()
-    until(lambda: deliver("settled", 2, 2 * desired.RETRIES_MAX) == desired.APPLIED)
+    until(lambda: deliver("settled", 2, 2 * desired.RETRIES_MAX) == applier.APPLIED)
     assert size.get() == 2
     wanted.close()
 

@@ -2,6 +2,6 @@
 
 from .node import Node
 from .setting import Setting
-from .status import NodeStatus
+from .status import NodeStatus, SettingsOrigin
 
-__all__ = ["Node", "NodeStatus", "Setting"]
+__all__ = ["Node", "NodeStatus", "Setting", "SettingsOrigin"]

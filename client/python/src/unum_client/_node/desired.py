@@ -1,21 +1,19 @@
-"""Applies the messages of the settings stream, and remembers what to report."""
+"""Decides which values of a file, a read or a stream's message to apply, and remembers what to report."""
 
 from collections.abc import Mapping
-from concurrent.futures import Future
 from typing import Any
 
+from .applier import APPLIED, FAILED, REJECTED, Applier, Outcome
 from .columns import BOOL, TEXT
-from .problems import Problems, describe
-from .runner import Runner
+from .problems import Problems
 from .setting import Setting
+from .status import SettingsOrigin
 from .tables import Table
 
-# The time for a setting's validator and callback together.
-APPLY_TIMEOUT_S = 5.0
 # Further attempts at a failed value that the cluster has not asked for.
 RETRIES_MAX = 5
 
-APPLIED, REJECTED, FAILED = "CONFIG_OUTCOME_APPLIED", "CONFIG_OUTCOME_REJECTED", "CONFIG_OUTCOME_FAILED"
+MISSING_SECRET = "the secret of the node's type was not encrypted for this node; set it again with SET CONFIG"
 
 _COLUMNS = dict.fromkeys(("key", "value", "type", "default_value"), TEXT) | {
     "dynamic": BOOL,
@@ -23,7 +21,11 @@ _COLUMNS = dict.fromkeys(("key", "value", "type", "default_value"), TEXT) | {
     "description": TEXT,
 }
 
+Entry = Mapping[str, Any]
 Report = dict[str, Any]
+
+# The entry of a key without a desired value.
+_DEFAULT: Entry = {"change": 0, "value": None}
 
 
 def config_table(settings: Mapping[str, Setting[Any]]) -> Table:
@@ -31,87 +33,127 @@ def config_table(settings: Mapping[str, Setting[Any]]) -> Table:
 
 
 class Desired:
+    """Any thread may read `origin` and call `errors`. The caller serializes the methods that apply values."""
+
     def __init__(self, settings: Mapping[str, Setting[Any]], problems: Problems) -> None:
+        self.keys = list(settings)
+        self.origin = SettingsOrigin.DEFAULTS
         self.unsent: dict[str, Report] = {}
-        self._settings, self._problems = settings, problems
-        self._runners = {key: Runner(f"unum setting {key}") for key in settings}
+        self._problems = problems
+        self._applier = Applier(settings)
         # The last report for each key, and the number of retries of its change.
-        self._last: dict[str, tuple[Report, int]] = {}
+        self._last: dict[str, Report] = {}
+        self._retries: dict[str, int] = {}
         self._reset: set[str] = set()
-        # For each key, the value and the call that has outlasted its time.
-        self._late: dict[str, tuple[str | None, Future[str | None]]] = {}
+        self._last_read: dict[str, Entry] | None = None
+        self._errors: dict[str, str] = {}
 
     def forget(self) -> None:
         """Starts again under a new lease. The node may have been removed, and change IDs may be another cluster's."""
-        self.unsent, self._last, self._reset = {}, {}, set()
+        self.unsent.clear()
+        self._last.clear()
+        self._reset.clear()
+        self._last_read = None
 
     def close(self) -> None:
-        for runner in self._runners.values():
-            runner.close()
+        self._applier.close()
 
     def values(self) -> list[object]:
-        return [setting.get() for setting in self._settings.values()]
+        return self._applier.values()
+
+    def errors(self) -> dict[str, str]:
+        return self._errors.copy()
+
+    def apply_file(self, texts: Mapping[str, str]) -> None:
+        """Never replaces a value from the cluster, which can answer while the file is read."""
+        if self.origin is SettingsOrigin.CLUSTER:
+            return
+        unanswered = {key: text for key, text in texts.items() if key not in self._last}
+        for key, outcome in self._applier.apply(unanswered).items():
+            self._set_error(key, outcome.error)
+        self.origin = SettingsOrigin.FILE
+
+    def apply_read(self, reply: Mapping[str, Any]) -> None:
+        """Reports nothing, because the lease may be another process's."""
+        entries = dict.fromkeys(self.keys, _DEFAULT)
+        entries |= {entry["key"]: entry for entry in reply["values"]}
+        entries |= {key: {"error": MISSING_SECRET} for key in reply["missing"]}
+        if entries == self._last_read:
+            return
+        outcomes = self._apply(entries)
+        for key, outcome in outcomes.items():
+            self._set_error(key, outcome.error)
+        has_failed = any(outcome.kind == FAILED for outcome in outcomes.values())
+        self._last_read = None if has_failed else entries
+        self.origin = SettingsOrigin.CLUSTER
 
     def follow(self, message: Mapping[str, Any]) -> None:
         """Repeating a message only retries the values that failed."""
-        entries = [*message["settled"], *message["values"]]
-        listed = {entry["key"] for entry in entries}
-        self._reset -= listed
+        listed = {entry["key"]: entry for entry in (*message["settled"], *message["values"])}
+        pending = {entry["key"] for entry in message["values"]}
+        self._reset -= listed.keys()
+        entries = {}
         if message["complete"]:
-            for key in self._settings.keys() - listed - self._reset:
-                self._restore_default(key)
+            unlisted = (key for key in self.keys if key not in listed and key not in self._reset)
+            # A call that is still running may yet set its value.
+            entries = {key: _DEFAULT for key in unlisted if not self._applier.is_busy(key)}
+            self._reset.update(entries)
+        for key, entry in listed.items():
+            if self._begin_attempt(entry, is_pending=key in pending):
+                entries[key] = entry
+        for key, outcome in self._apply(entries).items():
+            if outcome.kind != APPLIED or not self._is_fallback(key, entries[key]):
+                self._set_error(key, outcome.error)
+            if key in listed:
+                self._add_report(listed[key], outcome)
+        if message["complete"]:
             self._last = {key: last for key, last in self._last.items() if key in listed}
-        for entry in message["settled"]:
-            self._consider(entry, is_pending=False)
-        for entry in message["values"]:
-            self._consider(entry, is_pending=True)
+            self.origin = SettingsOrigin.CLUSTER
 
-    def _restore_default(self, key: str) -> None:
-        setting, runner = self._settings[key], self._runners[key]
-        # A call that is still running may yet set its value.
-        if runner.is_busy:
-            return
-        self._reset.add(key)
-        self._late.pop(key, None)
-        if setting.get() != setting._default:
-            self._log(key, self._apply(key, None)[1])
-
-    def _consider(self, entry: Mapping[str, Any], *, is_pending: bool) -> None:
+    def _begin_attempt(self, entry: Entry, *, is_pending: bool) -> bool:
+        """Returns whether the entry must be applied now, and counts a retry."""
         key = entry["key"]
-        last, retries = self._last.get(key, ({}, 0))
-        if is_new := last.get("change") != entry["change"]:
-            last, retries = {"attempt": 0}, 0
-        is_asked = is_new or (is_pending and last["attempt"] <= entry["attempts"])
+        last = self._last.get(key)
+        if last is None or last["change"] != entry["change"]:
+            self._retries[key] = 0
+            return True
+        if is_pending and last["attempt"] <= entry["attempts"]:
+            return True
         # A value that timed out is reported again once its call has returned.
-        is_retry = last.get("outcome") == FAILED and retries < RETRIES_MAX and not self._runners[key].is_busy
-        if not is_asked and not is_retry:
-            return
-        if key not in self._settings:
-            outcome, error = REJECTED, "the program has no such setting"
-        elif "error" in entry:
-            outcome, error = REJECTED, entry["error"]
-        else:
-            outcome, error = self._apply(key, entry["value"])
-        attempt = max(entry["attempts"], last["attempt"]) + 1
-        report = {"change": entry["change"], "key": key, "outcome": outcome, "error": error, "attempt": attempt}
-        self._last[key], self.unsent[key] = (report, retries if is_asked else retries + 1), report
-        self._log(key, error)
+        if last["outcome"] == FAILED and self._retries[key] < RETRIES_MAX and not self._applier.is_busy(key):
+            self._retries[key] += 1
+            return True
+        return False
 
-    def _log(self, key: str, error: str) -> None:
-        if error:
+    def _apply(self, entries: Mapping[str, Entry]) -> dict[str, Outcome]:
+        texts = {key: entry["value"] for key, entry in entries.items() if "error" not in entry}
+        unreadable = {key: Outcome(REJECTED, entry["error"]) for key, entry in entries.items() if "error" in entry}
+        return self._applier.apply(texts) | unreadable
+
+    def _is_fallback(self, key: str, entry: Entry) -> bool:
+        """Whether the entry only stands in for a missing secret or a rejected value, whose error therefore stays."""
+        if self._errors.get(key) == MISSING_SECRET:
+            return entry is _DEFAULT
+        last = self._last.get(key)
+        return last is not None and last["outcome"] == REJECTED and entry["change"] < last["change"]
+
+    def _add_report(self, entry: Entry, outcome: Outcome) -> None:
+        key = entry["key"]
+        attempts = entry["attempts"]
+        last = self._last.get(key)
+        if last and last["change"] == entry["change"]:
+            attempts = max(attempts, last["attempt"])
+        self._last[key] = self.unsent[key] = {
+            "change": entry["change"],
+            "key": key,
+            "outcome": outcome.kind,
+            "error": outcome.error,
+            "attempt": attempts + 1,
+        }
+
+    def _set_error(self, key: str, error: str) -> None:
+        if not error:
+            self._errors.pop(key, None)
+        elif error != self._errors.get(key):
+            self._errors[key] = error
             self._problems.warn(f"cannot change setting {key}: {error}")
-
-    def _apply(self, key: str, text: str | None) -> tuple[str, str]:
-        setting = self._settings[key]
-        late_text, call = self._late.pop(key, (None, None))
-        if call is None or late_text != text:
-            call = self._runners[key].submit(lambda: setting._apply(key, text))
-        try:
-            error = call.exception(APPLY_TIMEOUT_S)
-        except TimeoutError:
-            self._late[key] = (text, call)
-            return FAILED, f"the validator or callback has not returned within {APPLY_TIMEOUT_S:g}s"
-        if error:
-            return FAILED, describe(error)
-        reason = call.result()
-        return (APPLIED, "") if reason is None else (REJECTED, reason)

@@ -20,7 +20,7 @@ from .options import Options
 from .publisher import Publisher
 from .setting import Setting
 from .slots import SLOTS_MAX
-from .status import NodeStatus
+from .status import NodeStatus, SettingsOrigin
 from .tables import Table, check_name
 
 _LOG = logging.getLogger("unum_client")
@@ -45,7 +45,8 @@ class Node:
 
     `endpoints`, `certs`, `user` and `password` are those of `Client`. Times are seconds or a `timedelta`.
     With `workers`, each process that starts the node takes the first free ID of `id-0`, `id-1` and so on, and is
-    removed when it ends.
+    removed when it ends. `settings_file` keeps the cluster's last values for a start at which the cluster does not
+    answer within a second.
     """
 
     def __init__(
@@ -63,6 +64,7 @@ class Node:
         remove_on_stop: bool = False,
         stop_timeout: float | timedelta = 1,
         workers: bool = False,
+        settings_file: str | os.PathLike[str] | None = None,
     ) -> None:
         if workers and os.name != "posix":
             raise InterfaceError("workers=True requires a Unix system; give each process its own ID")
@@ -92,6 +94,7 @@ class Node:
             remove_on_stop=remove_on_stop or workers,
             stop_timeout_s=_seconds("stop_timeout", stop_timeout, 0, WAIT_MAX_S),
             workers=workers,
+            settings_file=None if settings_file is None else _absolute_path("settings_file", settings_file),
         )
         self._tables: dict[str, Table] = {}
         self._settings: dict[str, Setting[Any]] = {}
@@ -125,12 +128,14 @@ class Node:
         if key in self._settings or setting in self._settings.values():
             raise ProgrammingError(f"setting {key} is already registered; use one key for each Setting")
         self._settings[key] = setting
+        setting._attach(key)
         return self
 
     def start(self, *, wait: float | timedelta = 0) -> Self:
         """Starts publishing, unless this process already does. It needs no reachable cluster.
 
-        `wait` is the longest time to wait for the first push and the current settings. A failure ends the wait.
+        `wait` is the longest time to wait for the first push and the current settings. A failure ends the wait, once
+        any settings file is applied. While another process holds the lease, it waits only for the settings.
         """
         wait_s = _seconds("wait", wait, 0, WAIT_MAX_S)
         with _start_lock:
@@ -139,6 +144,8 @@ class Node:
         return self
 
     def _start(self) -> Publisher:
+        for key, setting in self._settings.items():
+            setting._attach(key)
         # A new transport, because a parent's thread may have held the old one's locks at a fork.
         transport = self._connect(defers_certs=True)
         publisher = Publisher(transport, self._options, list(self._tables.values()), dict(self._settings))
@@ -149,6 +156,14 @@ class Node:
         atexit.register(_stop_all)
         return publisher
 
+    def wait_for_settings(self, timeout: float | timedelta) -> SettingsOrigin:
+        """Waits until the cluster's values are applied, or else for `timeout`, and returns the values' origin.
+
+        It needs no lease, and keeps waiting during an outage. `status` lists the values that were rejected.
+        """
+        timeout_s = _seconds("timeout", timeout, 0, WAIT_MAX_S)
+        return self._require_running().wait_for_settings(timeout_s)
+
     def push_now(self, *, timeout: float | timedelta = 10) -> int:
         """Collects and pushes all tables, and returns the revision from which reads include them.
 
@@ -156,9 +171,7 @@ class Node:
         that were left out.
         """
         timeout_s = _seconds("timeout", timeout, 0, WAIT_MAX_S)
-        if publisher := self._running():
-            return publisher.push_now(timeout_s)
-        raise InterfaceError("the node is not running in this process; call start() first, also after a fork")
+        return self._require_running().push_now(timeout_s)
 
     def status(self) -> NodeStatus:
         """Returns the node's state in this process, without contacting the cluster."""
@@ -183,6 +196,11 @@ class Node:
         publisher = self._publisher
         return publisher if publisher and publisher.pid == os.getpid() else None
 
+    def _require_running(self) -> Publisher:
+        if publisher := self._running():
+            return publisher
+        raise InterfaceError("the node is not running in this process; call start() first, also after a fork")
+
     def _check_stopped(self) -> None:
         if self._running():
             raise ProgrammingError("the node is running; register tables and settings before start()")
@@ -192,6 +210,12 @@ def _check_node_name(what: str, name: object, chars_max: int) -> None:
     if not isinstance(name, str) or len(name) > chars_max or not re.fullmatch(r"[a-z0-9_.-]+", name):
         remedy = f"use 1 to {chars_max} lowercase letters, digits, _, . and -"
         raise InterfaceError(f"invalid node {what} {name!r:.100}; {remedy}")
+
+
+def _absolute_path(name: str, path: str | os.PathLike[str]) -> Path:
+    if not isinstance(path, str | os.PathLike) or not Path(path).name:
+        raise InterfaceError(f"invalid {name} {path!r:.100}; pass the path of a file")
+    return Path(path).expanduser().absolute()
 
 
 def _seconds(name: str, value: float | timedelta, least: float, most: float) -> float:

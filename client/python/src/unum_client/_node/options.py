@@ -32,6 +32,7 @@ class Options:
     remove_on_stop: bool
     stop_timeout_s: float
     workers: bool
+    settings_file: Path | None
 
     @property
     def ttl_ms(self) -> int:

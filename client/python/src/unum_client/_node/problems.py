@@ -32,6 +32,7 @@ class Topic(NamedTuple):
 PUSH = Topic("cannot push; retrying in the background", "pushes succeed again")
 CERTIFICATES = Topic("cannot reload the certificates; keeping the current ones", "certificates are valid again")
 SETTINGS = Topic("cannot receive settings", "settings are received again")
+SETTINGS_FILE = Topic("ignoring the settings file", "the settings file is up to date again")
 WORKERS = Topic("cannot remove the nodes of ended workers", "the nodes of ended workers are removed again")
 
 

@@ -11,16 +11,17 @@ from .._backoff import JITTER
 from .._transport import Transport
 from ..errors import Error, OperationalError, OtherClusterError
 from .collector import Collected, Collector
-from .desired import config_table
+from .desired import Desired, config_table
 from .lease import Api, HeldError, Lease, is_outage
 from .membership import Membership
 from .node_info import COLUMNS, NodeInfo
 from .options import ALL_TABLES_LABEL, IN_MEMORY_LABEL, Options
-from .problems import CERTIFICATES, PUSH, WORKERS, Problems, describe
+from .problems import CERTIFICATES, PUSH, SETTINGS_FILE, WORKERS, Problems, describe
 from .pushes import Pusher
 from .schedule import Schedule
 from .setting import Setting
-from .status import NodeStatus
+from .settings_file import SettingsFile
+from .status import NodeStatus, SettingsOrigin
 from .stream import Session, Stream
 from .tables import Table, to_json
 
@@ -30,6 +31,8 @@ _LOG = logging.getLogger("unum_client")
 FINISH_SHARE = 0.25
 # How long applied settings wait for their push before the stream starts again.
 CONFIG_PUSH_TIMEOUT_S = 60.0
+# How long the first push waits for the current settings.
+READ_WAIT_S = 2.0
 
 
 class Publisher:
@@ -50,9 +53,26 @@ class Publisher:
         # It comes before the program's tables, because it cannot be sent in parts.
         built_in += [config_table(settings)] if settings else []
         self._collector = Collector([*built_in, *tables], options.provider_timeout_s, self._problems)
+        self._desired = Desired(settings, self._problems)
+        self._file = None
+        if settings and options.settings_file:
+            self._file = SettingsFile(
+                options.settings_file, options.node_type, settings, self._problems, on_load=self._apply_file
+            )
         self._stream = None
         if settings:
-            self._stream = Stream(self._api, options, settings, self._problems, self._push_config, self._set_ready)
+            self._stream = Stream(
+                self._api,
+                options,
+                self._desired,
+                self._file,
+                self._problems,
+                push=self._push_config,
+                on_read=self._wake_waiters,
+                on_message=self._set_ready,
+            )
+        # A node that only registers again, as after a removal, already has its values.
+        self._needs_read = True
         self._thread = threading.Thread(target=self._run, name="unum publisher", daemon=True)
         self._pusher: Pusher | None = None
         self._session: Session | None = None
@@ -62,6 +82,8 @@ class Publisher:
         # Guards the following. Its lock is reentrant, so a signal handler may call `stop` or `status`.
         self._changed = threading.Condition()
         self._is_ready = False
+        self._found_lease_held = False
+        self._awaits_file = self._file is not None
         self._revision: int | None = None
         # Each `push_now` takes the next ticket. A push serves the tickets taken before its rows were collected.
         self._tickets = self._served = self._denied = 0
@@ -72,6 +94,8 @@ class Publisher:
         try:
             # Started now, because Python 3.12 starts no thread during its exit.
             threading.Thread(target=self._stop_when_asked, name="unum stop", daemon=True).start()
+            if self._file:
+                self._file.start()
             if self._stream:
                 threading.Thread(target=self._stream.run, name="unum settings", daemon=True).start()
             self._thread.start()
@@ -80,8 +104,21 @@ class Publisher:
             raise
 
     def wait_until_ready(self, timeout_s: float) -> None:
+        def is_ready() -> bool:
+            if self._lacks_settings():
+                return self._is_ready and not self._awaits_file
+            return self._is_ready or self._found_lease_held
+
         with self._changed:
-            self._changed.wait_for(lambda: self._is_ready or self._stopping.is_set(), timeout_s)
+            self._changed.wait_for(lambda: is_ready() or self._stopping.is_set(), timeout_s)
+
+    def wait_for_settings(self, timeout_s: float) -> SettingsOrigin:
+        with self._changed:
+            self._changed.wait_for(lambda: not self._lacks_settings() or self._stopping.is_set(), timeout_s)
+        return self._desired.origin
+
+    def _lacks_settings(self) -> bool:
+        return self._stream is not None and self._desired.origin is not SettingsOrigin.CLUSTER
 
     def status(self) -> NodeStatus:
         with self._changed:
@@ -91,6 +128,9 @@ class Publisher:
                 error=self._problems.cause(PUSH),
                 table_errors=self._collector.errors(),
                 certificate_error=self._problems.cause(CERTIFICATES),
+                settings_origin=self._desired.origin,
+                setting_errors=self._desired.errors(),
+                settings_file_error=self._problems.cause(SETTINGS_FILE),
             )
 
     def push_now(self, timeout_s: float) -> int:
@@ -142,7 +182,20 @@ class Publisher:
         except (Error, OSError) as error:
             self._release_error = describe(error)
         finally:
+            if self._file:
+                self._file.close(self._stop_deadline - time.monotonic())
             self._stopped.set()
+
+    def _apply_file(self, texts: Mapping[str, str] | None) -> None:
+        if self._stream and texts is not None:
+            self._stream.apply_file(texts)
+        with self._changed:
+            self._awaits_file = False
+            self._changed.notify_all()
+
+    def _wake_waiters(self) -> None:
+        with self._changed:
+            self._changed.notify_all()
 
     def _set_ready(self) -> None:
         with self._changed:
@@ -193,8 +246,20 @@ class Publisher:
         self._problems.node = f"{self._options.node_type}/{self._id}"
         if lease.epoch is None:
             self._pusher = self._session = None
-            lease.acquire()
+            self._acquire(lease)
         return lease
+
+    def _acquire(self, lease: Lease) -> None:
+        """Registers before it reads, so that a rollout's guard sees the restart even if a value crashes the program."""
+        try:
+            lease.acquire()
+        except HeldError:
+            self._needs_read = True
+            if self._stream:
+                self._stream.request_read(lease.key)
+            raise
+        if self._stream and self._needs_read:
+            self._stream.request_read(lease.key).wait(READ_WAIT_S)
 
     def _push(self, lease: Lease, collected: Collected, ticket: int) -> None:
         options = self._options
@@ -203,7 +268,8 @@ class Publisher:
         pushed = self._pusher.push(to_json({"key": lease.key, **node}), collected.snapshots, collected.stale)
         self._problems.end(PUSH)
         self._collector.pushed(collected, pushed)
-        self._session = self._session or Session(lease.key, pushed.revision)
+        self._session = self._session or Session(lease.key, lease.epoch, pushed.revision)
+        self._needs_read = False
         if self._stream:
             self._stream.pushed(self._session)
         with self._changed:
@@ -229,7 +295,10 @@ class Publisher:
         if self._stream:
             self._stream.push_failed(has_lease=bool(lease and lease.epoch is not None))
         with self._changed:
-            self._is_ready = True
+            if isinstance(error, HeldError):
+                self._found_lease_held = True
+            else:
+                self._is_ready = True
             self._denied = self._denied if is_transient else ticket
             self._changed.notify_all()
         pause_s = self._options.retry_pause_s if is_transient else self._options.slow_retry_pause_s

@@ -1,7 +1,9 @@
 """The public `Setting`, and the text form of its values."""
 
 import inspect
+import logging
 import math
+import os
 import re
 from collections.abc import Callable, Iterable
 from datetime import timedelta
@@ -13,6 +15,8 @@ from ..errors import ProgrammingError
 from .problems import describe
 from .secret import MASK, looks_secret
 
+_LOG = logging.getLogger("unum_client")
+
 _T = TypeVar("_T")
 
 VALUE_BYTES_MAX = 4096
@@ -20,6 +24,32 @@ VALUE_BYTES_MAX = 4096
 _BOOLEANS = dict.fromkeys(("true", "on", "yes", "1"), True) | dict.fromkeys(("false", "off", "no", "0"), False)
 _UNITS_US = {"d": 86_400_000_000, "h": 3_600_000_000, "m": 60_000_000, "s": 1_000_000, "ms": 1000, "us": 1, "µs": 1}
 _DURATION_PART = r"([0-9]+\.?[0-9]*|\.[0-9]+)\s*(ms|us|µs|[dhms])\s*"
+
+# The number of forks that led to this process. Comparing it is cheaper than asking for the process ID.
+_fork_depth = 0
+
+
+def _after_fork() -> None:
+    global _fork_depth
+    _fork_depth += 1
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
+
+
+class CoroutineError(ProgrammingError):
+    """A validator or callback returned a coroutine, which nothing would await."""
+
+
+def _call(name: str, function: Callable[[_T], object], value: _T) -> object:
+    result = function(value)
+    # A task or a future is already scheduled, so it is a valid result.
+    if inspect.iscoroutine(result):
+        result.close()
+        remedy = "call asyncio.run_coroutine_threadsafe(coroutine, loop).result() in it"
+        raise CoroutineError(f"{name} returned a coroutine, which would never run; {remedy}")
+    return result
 
 
 def _parse_boolean(text: str) -> bool:
@@ -100,10 +130,34 @@ class Setting(Generic[_T]):
         self._value = self._default = default
         self._validate, self._on_change = validate, on_change
         self._description, self._secret = description, secret
+        self._key: str | None = None
+        self._fork_depth = _fork_depth
 
     def get(self) -> _T:
         """Returns the current value. It takes no lock, so call it wherever the value is needed."""
+        if self._fork_depth != _fork_depth:
+            self._warn_of_fork()
         return self._value
+
+    def _attach(self, key: str) -> None:
+        """Records that a node of this process has the setting."""
+        self._key = key
+        self._fork_depth = _fork_depth
+
+    def _warn_of_fork(self) -> None:
+        # First, because a logging filter may read this setting.
+        self._fork_depth = _fork_depth
+        if self._key is not None:
+            _LOG.warning(
+                "setting %s is read in forked process %d, where SET CONFIG does not reach it; "
+                "pass workers=True to its node, and call start() after the fork",
+                self._key,
+                os.getpid(),
+            )
+
+    def _text_unless_default(self) -> str | None:
+        value = self._value
+        return None if value == self._default else _format(value)
 
     def _is_secret(self, key: str, text: str) -> bool:
         return self._secret or (self._type == "text" and looks_secret(key, text))
@@ -130,11 +184,14 @@ class Setting(Generic[_T]):
             if new == old:
                 return None
             # A rollback to the default must always succeed.
-            if new != self._default and self._validate and not (verdict := self._validate(new)):
+            if new != self._default and self._validate and not (verdict := _call("validate", self._validate, new)):
                 return f"the program's validator returned {None if verdict is None else False}"
             self._value = new
             if self._on_change:
-                self._on_change(new)
+                _call("on_change", self._on_change, new)
+        except CoroutineError as error:
+            self._value = old
+            return str(error)
         except BaseException as error:  # noqa: BLE001 - even sys.exit() only rejects the value
             self._value = old
             if any(self._is_secret(key, known) for known in (text or "", _format(old))):

@@ -1,6 +1,15 @@
-"""The public `NodeStatus`."""
+"""The public `NodeStatus` and `SettingsOrigin`."""
 
 from dataclasses import dataclass, field
+from enum import Enum
+
+
+class SettingsOrigin(Enum):
+    """Where a node's settings have their values from. `CLUSTER` stays during a later outage."""
+
+    CLUSTER = "cluster"
+    FILE = "file"
+    DEFAULTS = "defaults"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -17,6 +26,11 @@ class NodeStatus:
     table_errors: dict[str, str] = field(default_factory=dict)
     # Why the changed certificate files could not be loaded. The earlier certificates stay in use.
     certificate_error: str | None = None
+    settings_origin: SettingsOrigin = SettingsOrigin.DEFAULTS
+    # The settings whose latest value is not in effect, with the causes: it was rejected, or is a missing secret.
+    setting_errors: dict[str, str] = field(default_factory=dict)
+    # Why the settings file could not be read or written.
+    settings_file_error: str | None = None
 
     @property
     def is_publishing(self) -> bool:

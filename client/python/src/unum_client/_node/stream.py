@@ -1,4 +1,4 @@
-"""The thread that follows a node's stream of settings, and reports their outcomes."""
+"""The thread that gets a node's settings: first by a read, and then under a lease from the stream."""
 
 import json
 import socket
@@ -6,21 +6,21 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http.client import HTTPResponse
-from pathlib import Path
 from typing import Any
 
 from .._attempts import is_overload
 from .._backoff import Backoff
 from .._transport import NoResponseError, error_of
 from ..errors import Error
+from .config_requests import ConfigRequests
 from .desired import Desired
-from .lease import Api
+from .lease import Api, is_outage
 from .options import Options
 from .problems import SETTINGS, Problems, describe
-from .secret import KEY_FILE, opening_key
-from .setting import Setting
+from .settings_file import SettingsFile
+from .status import SettingsOrigin
 from .tables import to_json
 
 # Three heartbeats.
@@ -38,7 +38,16 @@ class Session:
     """A lease, from its first accepted push on. Earlier messages would lack the inherited values."""
 
     key: Mapping[str, str]
+    epoch: int | None
     revision: int
+
+
+@dataclass(frozen=True)
+class Read:
+    """A request to read and apply the current values once."""
+
+    key: Mapping[str, str]
+    ended: threading.Event = field(default_factory=threading.Event)
 
 
 class Stream:
@@ -46,23 +55,41 @@ class Stream:
         self,
         api: Api,
         options: Options,
-        settings: Mapping[str, Setting[Any]],
+        desired: Desired,
+        file: SettingsFile | None,
         problems: Problems,
         push: Callable[[], object],
-        on_ready: Callable[[], object],
+        on_read: Callable[[], object],
+        on_message: Callable[[], object],
     ) -> None:
-        self._api, self._options, self._problems = api, options, problems
-        self._push, self._on_ready = push, on_ready
-        self._desired = Desired(settings, problems)
+        self._api = api
+        self._desired = desired
+        self._file = file
+        self._problems = problems
+        self._push = push
+        self._on_read = on_read
+        self._on_message = on_message
+        self._requests = ConfigRequests(api, options, problems)
+        # The thread of the settings file applies values too.
+        self._applying = threading.Lock()
         self._changed = threading.Condition()
         self._session: Session | None = None
+        self._wanted_read: Read | None = None
         self._is_closed = self._is_interrupted = self._has_pushed = False
         self._replica = 0
         # A second descriptor of the open stream, with which another thread ends the read.
         self._socket: socket.socket | None = None
         self._revision = self._failures = self._pushes_while_failing = 0
         self._backoff, self._report_backoff = Backoff(options.interval_s), Backoff(options.interval_s)
-        self._published = self._desired.values()
+        # The values in the node's last push, or None if they are unknown.
+        self._published: list[object] | None = desired.values()
+
+    def request_read(self, key: Mapping[str, str]) -> threading.Event:
+        """The event is set when the values are applied, or the read has failed."""
+        with self._changed:
+            self._wanted_read = Read(key)
+            self._changed.notify_all()
+            return self._wanted_read.ended
 
     def pushed(self, session: Session) -> None:
         """Follows the pushes to their replica, because one that is cut off keeps its stream open."""
@@ -97,33 +124,77 @@ class Stream:
 
     def run(self) -> None:
         known = None
-        while session := self._next_session():
-            if session is not known:
-                known, self._revision = session, session.revision
+        read_revision = 0
+        while task := self._next_task():
+            if isinstance(task, Read):
+                read_revision = self._apply_read(task)
+                continue
+            if task is not known:
+                known = task
+                # A slow read can be newer than the first push, and a lagging replica must not undo it.
+                self._revision = max(task.revision, read_revision)
+                read_revision = 0
                 self._desired.forget()
             replica, delay_s = self._replica, 0.0
             try:
-                self._follow(session, replica)
+                self._follow(task, replica)
             except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
                 self._failed(replica, error)
                 delay_s = error._delay_s if isinstance(error, Error) else 0.0
             self._pause(delay_s)
         self._desired.close()
 
+    def apply_file(self, texts: Mapping[str, str]) -> None:
+        with self._applying:
+            if not self._is_closed:
+                self._desired.apply_file(texts)
+                self._published = None
+
+    def _apply_read(self, read: Read) -> int:
+        """Returns the revision of the values, or 0. After a failure, the next read or the stream brings them."""
+        try:
+            reply = self._requests.read(read.key, self._desired.keys)
+            if reply is None or self._is_closed:
+                return 0
+            with self._applying:
+                self._desired.apply_read(reply)
+            if self._desired.values() != self._published:
+                self._published = None
+            self._save()
+            self._problems.end(SETTINGS)
+            self._on_read()
+            return int(reply["revision"])
+        except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
+            if not is_outage(error):
+                self._problems.begin(SETTINGS, describe(error))
+            return 0
+        finally:
+            read.ended.set()
+
+    def _save(self) -> None:
+        if self._file and self._desired.origin is SettingsOrigin.CLUSTER:
+            self._file.save(rejected=frozenset(self._desired.errors()))
+
     def _pause(self, delay_s: float) -> None:
-        """Waits for at least `delay_s`, and then until the backoff ends or a push has succeeded."""
+        """Waits for at least `delay_s`, and then until the backoff ends, a push has succeeded or a read is wanted."""
         backoff, now = self._backoff, time.monotonic()
         backoff.fail(now, now, max(delay_s, PAUSE_MIN_S))
         with self._changed:
             self._disconnect()
             self._changed.wait_for(lambda: self._is_closed, backoff.allowed_at - time.monotonic())
-            self._changed.wait_for(lambda: self._is_closed or self._has_pushed, backoff.retry_at - time.monotonic())
+            self._changed.wait_for(
+                lambda: self._is_closed or self._has_pushed or self._wanted_read, backoff.retry_at - time.monotonic()
+            )
 
-    def _next_session(self) -> Session | None:
+    def _next_task(self) -> Read | Session | None:
         with self._changed:
-            self._changed.wait_for(lambda: self._session or self._is_closed)
+            self._changed.wait_for(lambda: self._wanted_read or self._session or self._is_closed)
+            if self._is_closed:
+                return None
+            task = self._wanted_read or self._session
+            self._wanted_read = None
             self._is_interrupted = self._has_pushed = False
-            return self._session
+            return task
 
     def _failed(self, replica: int, error: Exception) -> None:
         replicas = len(self._api.transport.addresses)
@@ -150,39 +221,29 @@ class Stream:
                 self._socket.shutdown(socket.SHUT_RDWR)
             self._socket = None
 
-    def _request(self, session: Session) -> bytes:
-        request = {"node": session.key, "in_memory": True}
-        certs = self._options.certs
-        if certs is None:
-            return to_json(request)
-        try:
-            key = opening_key(certs if isinstance(certs, Path) else None)
-        except OSError as error:
-            remedy = f"create it with `openssl genpkey -algorithm x25519 -out {KEY_FILE}`"
-            cause = f"cannot keep {KEY_FILE} in {certs} ({error.strerror})"
-            self._problems.note(f"{cause}, so secret settings must be set again after a restart; {remedy}")
-            key = opening_key(None)
-        return to_json(request | {"opening_key": key})
-
     def _follow(self, session: Session, replica: int) -> None:
-        body, message = self._request(session), None
+        body = self._requests.watch_body(session.key)
+        message = None
         post = self._api.transport.post
         with post(replica, "/v1/config/watch", body, {}, SILENCE_TIMEOUT_S, on_connect=self._connected) as response:
             while True:
-                message = self._read(response) or message
-                # Removing the node empties its lists, which must not reset the settings of a program that is exiting.
+                message = self._next_message(response) or message
+                # On 0.4.0, a removal empties the lists, which must not reset the settings of an exiting program.
                 if self._is_interrupted:
                     return
-                if message:
-                    self._desired.follow(message)
-                    self._on_ready()
+                # Another epoch's message describes another process.
+                if message and message.get("epoch", 0) in (0, session.epoch):
+                    with self._applying:
+                        self._desired.follow(message)
+                    self._save()
+                    self._on_message()
                     self._report(session)
                 with self._changed:
                     self._failures = self._pushes_while_failing = 0
                 self._backoff.reset()
                 self._problems.end(SETTINGS)
 
-    def _read(self, response: HTTPResponse) -> dict[str, Any] | None:
+    def _next_message(self, response: HTTPResponse) -> dict[str, Any] | None:
         """Returns the next message, or None for a heartbeat."""
         line = response.readline(LINE_BYTES_MAX)
         if not line.endswith(b"\n"):

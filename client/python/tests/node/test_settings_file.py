@@ -1,0 +1,176 @@
+"""The settings file, with a real replica and without one."""
+
+import json
+import os
+import socket
+import threading
+from datetime import timedelta
+
+import pytest
+from support import free_port, logged, until
+
+from unum_client import InterfaceError, Setting, SettingsOrigin
+from unum_client._node import lease, settings_file
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "settings.json"
+
+
+@pytest.fixture
+def offline_node(new_node, path, monkeypatch):
+    monkeypatch.setattr(settings_file, "FILE_DELAY_S", 0.1)
+    # The first push fails before the file is due.
+    monkeypatch.setattr(lease, "RETRY_FOR_S", 0)
+    # A port that is bound but not listening refuses connections.
+    with socket.socket() as closed:
+        port = free_port()
+        closed.bind(("127.0.0.1", port))
+        node = new_node(endpoints=f"127.0.0.1:{port}", settings_file=path)
+        yield node
+        node.stop()
+
+
+def document(name, values):
+    return {"format": 1, "node_type": name, "values": values}
+
+
+def stored(path):
+    return json.loads(path.read_text())["values"]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_start_applies_the_file_as_a_set(offline_node, name, path, encoding):
+    values = {"min": "50", "max": "200", "unknown": "1", "size": "large"}
+    path.write_text(json.dumps(document(name, values)), encoding)
+    high = Setting(10)
+    low = Setting(1, validate=lambda value: value <= high.get())
+    offline_node.setting("min", low).setting("max", high).setting("size", Setting(1)).start(wait=30)
+    assert (low.get(), high.get()) == (50, 200)
+    assert offline_node.wait_for_settings(0) is SettingsOrigin.FILE
+    assert offline_node.status().setting_errors.keys() == {"size"}
+
+
+def test_file_has_only_changed_values_and_no_secret(client, new_node, name, path):
+    node = new_node(settings_file=path).setting("size", Setting(1)).setting("same", Setting(1))
+    secrets = {"signing": Setting("", secret=True), "db.password": Setting(""), "url": Setting("")}
+    for key, setting in secrets.items():
+        node.setting(key, setting)
+    node.start(wait=30)
+    client.query(f"SET CONFIG {name} size = 2, same = 1 WAIT")
+    client.query(f"SET CONFIG {name} signing = 'hunter2', db.password = 'hunter2', url = 'x://a:hunter2@b' WAIT")
+    node.stop()
+    assert all("hunter2" in setting.get() for setting in secrets.values())
+    assert json.loads(path.read_text()) == document(name, {"size": "2"})
+    assert path.stat().st_mode & 0o777 == 0o600
+    assert list(path.parent.iterdir()) == [path]
+
+
+def test_file_keeps_only_the_values_that_another_version_needs(client, new_node, name, path):
+    old = new_node(settings_file=path)
+    for key in "size", "renamed", "retyped", "refused":
+        old.setting(key, Setting(1))
+    with old.start(wait=30):
+        client.query(f"SET CONFIG {name} size = 2, renamed = 3, retyped = 4, refused = 5 WAIT")
+    client.query(f"RESET CONFIG {name} size")
+    new = new_node(settings_file=path).setting("size", Setting(1)).setting("retyped", Setting(timedelta(0)))
+    new.setting("refused", Setting(1, validate=lambda _: False)).start(wait=30).stop()
+    assert stored(path) == {"renamed": "3", "retyped": "4", "refused": "5"}
+
+
+def test_crashing_value_in_the_file_is_not_applied_after_its_rollback(client, name, path, run_program):
+    def start(on_change):
+        return run_program(f"""
+from unum_client._node import settings_file
+# A busy test machine must not look like an outage.
+settings_file.FILE_DELAY_S = 30
+size = Setting(1, on_change={on_change})
+node = new_node(settings_file={str(path)!r}).setting("size", size).start(wait=30)
+""")
+
+    first = start(None)
+    [change] = client.query(f"SET CONFIG {name} size = 0 WAIT")
+    until(lambda: path.exists() and stored(path) == {"size": "0"})
+    first.kill()
+    client.query(f"ROLLBACK CHANGE {change['change_id']}")
+    successor = start("lambda size: size or os._exit(1)")
+    assert successor.eval("node.status().settings_origin.name, size.get()") == ("CLUSTER", 1)
+    until(lambda: stored(path) == {})
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        (b"", "not valid JSON"),
+        (b'{"format": 1, "no\xff', "not valid JSON"),
+        (b"[" * 100_000, "not valid JSON"),
+        (b" " * ((16 << 20) + 1), "the limit is 16777216"),
+        (b'{"format": 2}', "format 1"),
+        (b'{"format": 1, "node_type": "mail", "values": {"size": "2"}}', "node type 'mail'"),
+        (b'{"format": 1, "node_type": "NAME", "values": {"size": 2}}', "strings"),
+    ],
+    ids=["empty", "torn", "deep", "large", "format", "type", "number"],
+)
+def test_unusable_file_is_reported_and_ignored(offline_node, name, path, caplog, content, cause):
+    path.write_bytes(content.replace(b"NAME", name.encode()))
+    status = offline_node.setting("size", Setting(1)).start(wait=30).status()
+    assert status.settings_origin is SettingsOrigin.DEFAULTS
+    assert cause in status.settings_file_error and str(path) in status.settings_file_error
+    assert sum(cause in line for line in logged(caplog, name)) == 1
+
+
+def test_damaged_file_is_reported_and_replaced(new_node, name, path, caplog):
+    path.write_text('{"form')
+    node = new_node(settings_file=path).setting("size", Setting(1)).start()
+    until(lambda: any("replaced the damaged settings file" in line for line in logged(caplog, name)))
+    until(lambda: node.status().settings_file_error is None)
+    assert stored(path) == {}
+
+
+@pytest.mark.parametrize("create", [os.mkfifo, lambda path: path.write_text(json.dumps(document("mail", {})))])
+def test_foreign_file_is_not_replaced(new_node, path, create):
+    create(path)
+    before = path.stat().st_ino
+    node = new_node(settings_file=path).setting("size", Setting(1)).start()
+    until(lambda: "cannot write" in str(node.status().settings_file_error))
+    assert path.stat().st_ino == before
+
+
+def test_failed_write_is_reported_until_one_succeeds(client, new_node, name, tmp_path):
+    path = tmp_path / "absent/settings.json"
+    node = new_node(settings_file=path).setting("size", Setting(1)).start(wait=30)
+    assert until(lambda: node.status().settings_file_error) == f"cannot write {path}: No such file or directory"
+    path.parent.mkdir()
+    client.query(f"SET CONFIG {name} size = 2 WAIT")
+    until(lambda: node.status().settings_file_error is None and stored(path) == {"size": "2"})
+
+
+def test_hanging_write_delays_no_push_or_change(client, new_node, name, path, monkeypatch):
+    gate = threading.Event()
+    monkeypatch.setattr(settings_file.os, "fsync", lambda _: gate.wait())
+    # Creating the key for secrets syncs too.
+    monkeypatch.setattr("unum_client._node.config_requests.ConfigRequests._opening_key", lambda _: {})
+    with new_node(settings_file=path).setting("size", Setting(1)).start(wait=30):
+        assert client.query(f"SET CONFIG {name} size = 2 WAIT")[0]["state"] == "applied"
+        assert not path.exists()
+        gate.set()
+    assert stored(path) == {"size": "2"}
+
+
+def test_workers_share_a_file(client, new_node, name, path):
+    nodes = [new_node(workers=True, settings_file=path).setting("size", Setting(1)).start(wait=30) for _ in range(3)]
+    until(path.exists)
+    for size in range(2, 7):
+        client.query(f"SET CONFIG {name} size = {size} WAIT")
+        assert stored(path).keys() <= {"size"}
+    for node in nodes:
+        assert node.status().settings_file_error is None
+        node.stop()
+    assert stored(path) == {"size": "6"}
+
+
+@pytest.mark.parametrize("invalid", ["", True])
+def test_invalid_path_is_an_error_where_it_is_passed(new_node, invalid):
+    with pytest.raises(InterfaceError, match="invalid settings_file"):
+        new_node(settings_file=invalid)

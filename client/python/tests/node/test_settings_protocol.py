@@ -1,0 +1,157 @@
+"""A node's settings against a scripted replica, for replies that a real one gives only in a race or an upgrade."""
+
+import json
+import queue
+import threading
+import time
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+from support import free_port, logged, until
+
+from unum_client import Node, Setting, SettingsOrigin
+from unum_client._node import config_requests, lease, publisher, settings_file
+
+EPOCH = 7
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_POST(self):
+        call = self.path.rpartition("/")[2]
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.events.append(call)
+        reply = self.server.replies.get(call, {})
+        with suppress(ConnectionError):
+            if reply is None:
+                self.server.ended.wait()
+                return
+            self.send_response(reply.get("status", 200))
+            self.send_header("Content-Type", "application/problem+json" if "status" in reply else "application/json")
+            self.end_headers()
+            for line in iter(self.server.messages.get, None) if call == "watch" else [reply]:
+                self.wfile.write(json.dumps(line).encode() + b"\n")
+
+    def log_message(self, *_):
+        pass
+
+
+def message(size=None, **fields):
+    values = [{"change": size, "key": "size", "value": str(size), "attempts": 0}] if size else []
+    return {"revision": 1, "complete": True, "values": values, "settled": [], **fields}
+
+
+@pytest.fixture
+def replica():
+    """A call whose reply is None hangs. `events` has the calls and the applied values, in order."""
+    with ThreadingHTTPServer(("127.0.0.1", free_port()), Handler) as server:
+        server.events = []
+        server.messages = queue.Queue()
+        server.ended = threading.Event()
+        server.replies = {
+            "register": {"epoch": EPOCH},
+            "read": message(2, missing=[]),
+            "publish": {"accepted": {"revision": 1, "refused": [], "notes": []}},
+        }
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        yield server
+        server.messages.put(None)
+        server.ended.set()
+        server.shutdown()
+
+
+@pytest.fixture
+def node(replica):
+    node = Node(f"127.0.0.1:{replica.server_port}", "web", "a", interval=600)
+    yield node.setting("size", Setting(1, on_change=replica.events.append))
+    node.stop()
+
+
+@pytest.fixture
+def node_with_file(replica, tmp_path):
+    path = tmp_path / "settings.json"
+    path.write_text('{"format": 1, "node_type": "web", "values": {"size": "9"}}')
+    node = Node(f"127.0.0.1:{replica.server_port}", "web", "a", interval=600, settings_file=path)
+    yield node.setting("size", Setting(1, on_change=replica.events.append))
+    node.stop()
+
+
+def applied(replica):
+    return [event for event in replica.events if isinstance(event, int)]
+
+
+def test_start_registers_then_applies_and_then_pushes(replica, node):
+    node.start().push_now()
+    assert replica.events[:4] == ["register", "read", 2, "publish"]
+
+
+def test_incomplete_message_and_that_of_another_epoch_change_nothing(replica, node):
+    replica.messages.put(message(complete=False, epoch=0))
+    replica.messages.put(message(epoch=EPOCH + 1))
+    replica.messages.put(message(3, epoch=EPOCH - 1))
+    replica.messages.put(message(4, epoch=EPOCH))
+    node.start()
+    until(lambda: "report" in replica.events)
+    assert applied(replica) == [2, 4]
+
+
+def test_replica_without_the_read_gives_the_values_in_its_first_complete_message(replica, node, caplog):
+    replica.replies["read"] = {"status": 404, "detail": "no such path"}
+    replica.messages.put(message(complete=False))
+    assert node.start(wait=30).wait_for_settings(0) is SettingsOrigin.DEFAULTS
+    replica.messages.put(message(3))
+    assert node.wait_for_settings(30) is SettingsOrigin.CLUSTER
+    assert applied(replica) == [3]
+    assert not logged(caplog, "web")
+
+
+def test_failed_read_does_not_delay_the_push(replica, node, monkeypatch):
+    monkeypatch.setattr(publisher, "READ_WAIT_S", 60)
+    replica.replies["read"] = {"status": 503, "detail": "no quorum"}
+    node.start().push_now()
+
+
+def test_push_does_not_wait_for_the_end_of_a_hanging_read(replica, node, monkeypatch):
+    monkeypatch.setattr(publisher, "READ_WAIT_S", 0.1)
+    monkeypatch.setattr(config_requests, "ATTEMPT_TIMEOUT_S", 60)
+    replica.replies["read"] = None
+    node.start().push_now()
+
+
+@pytest.mark.parametrize(
+    "replies",
+    [{}, {"register": {"held": "by a crashed process"}}, {"read": {"status": 404, "detail": "no such path"}}],
+    ids=["read", "held", "stream"],
+)
+def test_file_is_not_applied_if_the_cluster_answers(replica, node_with_file, replies):
+    replica.replies |= replies
+    replica.messages.put(message(2))
+    assert node_with_file.start().wait_for_settings(30) is SettingsOrigin.CLUSTER
+    node_with_file.stop()
+    assert applied(replica) == [2]
+
+
+@pytest.mark.parametrize("call", ["register", "read"])
+def test_file_is_applied_after_a_second_without_an_answer(replica, node_with_file, monkeypatch, call):
+    monkeypatch.setattr(lease, "ATTEMPT_TIMEOUT_S", 60)
+    monkeypatch.setattr(config_requests, "ATTEMPT_TIMEOUT_S", 60)
+    replica.replies[call] = None
+    started_at = time.monotonic()
+    node_with_file.start()
+    until(lambda: node_with_file.status().settings_origin is SettingsOrigin.FILE)
+    assert time.monotonic() - started_at >= 1
+    assert applied(replica) == [9]
+
+
+@pytest.mark.parametrize("complete", [True, False])
+def test_slow_file_does_not_replace_the_clusters_value(replica, node_with_file, monkeypatch, complete):
+    def read_slowly(*_):
+        replica.messages.put(message(2, complete=complete))
+        until(lambda: "report" in replica.events)
+        return {"size": "9"}
+
+    monkeypatch.setattr(settings_file, "_read", read_slowly)
+    replica.replies["read"] = {"status": 503, "detail": "no quorum"}
+    node_with_file.start()
+    until(lambda: not node_with_file._publisher._awaits_file)
+    assert applied(replica) == [2]
