@@ -1,6 +1,6 @@
 //! Seeded histories of statements, deploys, crashes, pauses and removals, checked against a list of the statements.
 //!
-//! `UNUM_HISTORIES` sets their number.
+//! `UNUM_HISTORIES` sets their number, and `UNUM_SEED` the first seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,6 +90,8 @@ struct History<'a> {
     prunes: bool,
     /// The last statement, if it can be rolled back.
     last: Option<ChangeId>,
+    /// The steps so far, for the message of a failure.
+    trace: Vec<String>,
 }
 
 impl History<'_> {
@@ -101,11 +103,16 @@ impl History<'_> {
             processes: BTreeMap::new(),
             prunes: seed.is_multiple_of(2),
             last: None,
+            trace: Vec::new(),
         };
-        IDS.into_iter().try_for_each(|id| history.deploy(id, Version::Usual))?;
-        (0..steps).try_for_each(|_| history.step())?;
-        IDS.into_iter().try_for_each(|id| history.wake(id))?;
-        IDS.into_iter().try_for_each(|id| history.deploy(id, Version::Usual))
+        history.play(steps).map_err(|why| format!("{why}\n{}", history.trace.join("\n")))
+    }
+
+    fn play(&mut self, steps: usize) -> Result<(), String> {
+        IDS.into_iter().try_for_each(|id| self.deploy(id, Version::Usual))?;
+        (0..steps).try_for_each(|_| self.step())?;
+        IDS.into_iter().try_for_each(|id| self.wake(id))?;
+        IDS.into_iter().try_for_each(|id| self.deploy(id, Version::Usual))
     }
 
     fn step(&mut self) -> Result<(), String> {
@@ -115,7 +122,9 @@ impl History<'_> {
         let odd = if self.prunes { Version::Usual } else { Version::Strict };
         let version = self.choices.one_of(&[Version::Usual, Version::Usual, Version::Renamed, Version::Retyped, odd]);
         let is_there = self.log.state.is_there(&node(id));
-        match self.choices.below(28) {
+        let action = self.choices.below(28);
+        self.trace.push(format!("after {}: action {action} {id} {key} {scope:?} {version:?}", self.log.state.revision));
+        match action {
             0..=6 => self.set(scope, key),
             7 => self.reset(scope, key),
             8 | 9 => self.roll_back(),
@@ -249,9 +258,10 @@ fn run_at(level: FeatureLevel, seed: u64) -> Result<(), String> {
 
 #[test]
 fn every_process_ends_with_the_values_of_the_model() {
-    let count = std::env::var("UNUM_HISTORIES").map_or(500, |count| count.parse().unwrap());
-    let failures =
-        (0..count).filter_map(|seed| Some(format!("seed {seed}: {}", run_at(FeatureLevel::V5, seed).err()?)));
+    let number = |name, default: u64| std::env::var(name).map_or(default, |number| number.parse().unwrap());
+    let first = number("UNUM_SEED", 0);
+    let seeds = first..first + number("UNUM_HISTORIES", 500);
+    let failures = seeds.filter_map(|seed| Some(format!("seed {seed}: {}", run_at(FeatureLevel::V5, seed).err()?)));
     let failures: Vec<_> = failures.take(5).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }

@@ -375,9 +375,7 @@ impl Transition<'_> {
                 let change = ConfigChange { phase: Phase::Running, ..change };
                 self.put_config(ConfigRecordKey::Change(id), Some(ConfigRecord::Change(change)));
                 for (setting, target) in self.targets_in(id, |state| *state == TargetState::Waiting) {
-                    self.set_desired(id, &setting, target.value.clone());
-                    let target = Target { state: TargetState::Pending, ..target };
-                    self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
+                    self.release_target(id, setting, target);
                 }
                 Ok(done)
             }

@@ -94,9 +94,7 @@ impl Transition<'_> {
         let waiting = self.targets_in(id, |state| *state == TargetState::Waiting);
         for (setting, target) in waiting.into_iter().filter(|(_, target)| target.attempts > 0) {
             self.edit_details(id, &setting, |details| details.delay = None);
-            self.set_desired(id, &setting, target.value.clone());
-            let target = Target { state: TargetState::Pending, ..target };
-            self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
+            self.release_target(id, setting, target);
             rollout.set_state(RolloutState::Applying);
             rollout.reason.clear();
             rollout.stages[rollout.stage as usize].first_sample = None;

@@ -123,7 +123,7 @@ impl Transition<'_> {
 
     /// Stops waiting for values that the node is no longer offered. It has inherited a newer one meanwhile, for example
     /// from a change that skipped it while it lacked the key.
-    fn end_overtaken_requests(&mut self, newer: ChangeId, setting: &Setting) {
+    pub(super) fn end_overtaken_requests(&mut self, newer: ChangeId, setting: &Setting) {
         let is_overtaken = self.state.open_changes(setting).any(|id| id < newer)
             && self.state.offered(setting).is_some_and(|offered| offered.change == newer);
         if is_overtaken {

@@ -25,6 +25,8 @@ impl State {
         let is_in_use = || {
             let mut values = self.candidates(setting).take(1).chain(self.unrejected(setting).take(VALUES_KEPT));
             values.any(|value| value.change == id)
+                // Only the target shows that a canary's value, which may lie beneath the node's own, is meant for it.
+                || (!self.is_released(id) && self.inherited_values(setting).take(1).any(|(change, _)| change == id))
                 || self.own_values(setting).take(VALUES_KEPT).any(|value| value.change == id)
         };
         target.state.is_open()

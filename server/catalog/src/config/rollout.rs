@@ -12,7 +12,7 @@ use unum_proto::model::{ChangeId, FeatureLevel, MASK};
 use unum_proto::stored::{Rollout, RolloutAction, RolloutState, RolloutStep, StartRollout};
 
 use super::change::{ConfigIntent, ConfigProposal, ConfigRefusal};
-use super::records::{ConfigRecord, ConfigRecordKey, Target, TargetState};
+use super::records::{Target, TargetState};
 use super::rows::config_row;
 use crate::apply::Transition;
 use crate::{Hashed, State};
@@ -145,9 +145,7 @@ impl Transition<'_> {
                 // for its stage.
                 let current = config_row(self.state, &setting.node, &setting.key).and_then(|row| row.value);
                 let old = current.filter(|value| *value != MASK).map(str::to_owned).or_else(|| target.old.clone());
-                self.set_desired(id, &setting, target.value.clone());
-                let target = Target { state: TargetState::Pending, old, ..target };
-                self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
+                self.release_target(id, setting, Target { old, ..target });
             }
         }
     }

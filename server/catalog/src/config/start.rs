@@ -72,6 +72,18 @@ impl Transition<'_> {
         Ok(ConfigDone { change: id, duplicate: false })
     }
 
+    /// Sends its value to a node that has waited for canaries or for its stage.
+    pub(super) fn release_target(&mut self, id: ChangeId, setting: Setting, target: Target) {
+        self.set_desired(id, &setting, target.value.clone());
+        let target = Target { state: TargetState::Pending, ..target };
+        self.put_config(ConfigRecordKey::Target(id, setting.clone()), Some(ConfigRecord::Target(target)));
+        if self.state.follows_type(&setting.node)
+            && let Some(offered) = self.state.offered(&setting)
+        {
+            self.end_overtaken_requests(offered.change, &setting);
+        }
+    }
+
     /// Lets the new `targets` of change `id` replace the requests that need not block them.
     pub(super) fn replace_pending(&mut self, id: ChangeId, targets: &mut BTreeMap<Setting, Target>) {
         let why = format!("change {id} replaced it");

@@ -129,7 +129,10 @@ impl State {
     }
 
     /// The type's values that are meant for a node, newest first. A secret that the node lacks is `None`.
-    fn inherited_values<'a>(&'a self, setting: &'a Setting) -> impl Iterator<Item = (ChangeId, Option<ConfigValue>)> {
+    pub(super) fn inherited_values<'a>(
+        &'a self,
+        setting: &'a Setting,
+    ) -> impl Iterator<Item = (ChangeId, Option<ConfigValue>)> {
         let values = self.desired_for_type(&setting.type_key());
         values.filter(|(change, _)| self.is_released(*change) || self.has_reached(*change, setting)).map(
             |(change, of_type)| {
@@ -176,7 +179,9 @@ impl State {
         let change = *self.config.open.get(setting)?;
         let is_request = self.target_details(change, setting)?.only_confirms;
         let target = self.target(change, setting).filter(|_| is_request)?;
-        Some(Desired { value: target.value.clone(), change, revision: change.into() })
+        // Another value may have been released since, and the node must not pass through its default.
+        let value = self.unrejected(setting).next().map_or_else(|| target.value.clone(), |current| current.value);
+        Some(Desired { value, change, revision: change.into() })
     }
 
     /// One target of a change.
