@@ -182,10 +182,7 @@ def test_crashing_value_never_passes_its_canary(run_cases):
     run_cases([(partial(check, mode, verdicts), options) for mode, options, verdicts in cases], ROLLOUTS)
 
 
-@pytest.mark.parametrize(
-    "mode",
-    ["raise", pytest.param("rename", marks=pytest.mark.xfail(reason="the guard ignores a column that a canary omits"))],
-)
+@pytest.mark.parametrize("mode", ["raise", "rename"])
 def test_value_that_takes_away_the_guards_evidence_pauses_the_rollout(client, run_cases, mode):
     def check(service):
         service.roll_out(mode)

@@ -1,12 +1,14 @@
 //! Evidence from rules: new findings on the changed nodes, and the rules in the `GUARD` clause.
 
+use std::collections::BTreeSet;
+
 use unum_catalog::config::{Setting, Target};
-use unum_catalog::pushed_rows;
 use unum_catalog::rbac::Rights;
 use unum_catalog::rules::is_visible;
+use unum_catalog::{State, pushed_rows};
 use unum_common::clock;
 use unum_proto::model::{CONFIG_TABLE, NodeKey};
-use unum_proto::stored::{Finding, RuleStatus, Severity};
+use unum_proto::stored::{Finding, RuleDefinition, RuleStatus, Severity};
 
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
@@ -105,6 +107,38 @@ fn stale_input(stage: &Stage<'_>, guard: &str, name: &str) -> Option<Observation
     Some(effect.on(&node, summary, format!("SELECT * FROM cluster_{name} WHERE {}", condition(&[&node]))))
 }
 
+/// Reports a changed node that has stopped publishing a column of a rule. The rule then reads NULL, and finds nothing.
+fn lost_column(stage: &Stage<'_>, rule: &RuleDefinition) -> Option<Observation> {
+    let started_at_us = stage.rollout.stages.first()?.started_at_us?;
+    let names = names_in(stage.state, &rule.select);
+    let lost_by = |node: &NodeKey, table: &String| {
+        let omitted = stage.state.omitted_columns(node, &table.parse().ok()?)?;
+        let column =
+            omitted.names.iter().find(|column| names.contains(*column) && omitted.since_us >= started_at_us)?;
+        let summary = format!("cluster_{table} lacks the column {column}, and rule {} reads it", rule.name);
+        Some(Effect::Gap.on(node, summary, format!("SELECT * FROM cluster_{table} WHERE {}", condition(&[node]))))
+    };
+    stage.targets().find_map(|(setting, target)| {
+        stage.stage_of(&setting.node).filter(|own| !own.is_forced && target.may_have_changed())?;
+        rule.reads.iter().find_map(|table| lost_by(&setting.node, table))
+    })
+}
+
+/// The lowercase words of a query and of the views that it reads. They include the columns that it names.
+fn names_in(state: &State, select: &str) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    let mut queries = vec![select];
+    while let Some(query) = queries.pop() {
+        for word in query.split(|c: char| !c.is_alphanumeric() && c != '_').map(str::to_lowercase) {
+            let view = state.view(&word);
+            if names.insert(word) {
+                queries.extend(view.map(|view| view.definition.as_str()));
+            }
+        }
+    }
+    names
+}
+
 /// Reports whether the rollout's rules have run successfully since the change. Until they have, the absence of findings
 /// proves nothing.
 fn coverage(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
@@ -121,6 +155,7 @@ fn coverage(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
         });
         let tables = rule.and_then(|rule| rule.definition.as_ref()).into_iter().flat_map(|own| &own.reads);
         observations.extend(tables.filter_map(|table| stale_input(stage, name, table)));
+        observations.extend(rule.and_then(|rule| lost_column(stage, rule.definition.as_ref()?)));
         observations.push(match rule {
             None => about(Effect::Gap, name, "is missing, disabled or not readable"),
             Some(rule) if rule.sample_id <= midpoint => about(Effect::Undecided, name, "has not run"),
