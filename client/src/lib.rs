@@ -60,11 +60,12 @@ pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, Setting
 pub use unum_sdk::certs::private_files as own_files;
 pub use unum_sdk::{
     Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
-    ColumnName, Consistency, DataType, Diagnostic, DiagnosticCode, DiagnosticLevel, Enrollee, EnrollmentScope,
-    EnrolmentToken, Error, ErrorCode, FeatureLevel, Found, FromValue, Invalid, IssuedCertificate, Kept, MemberStatus,
-    MemberVersion, NodeDescription, NodeKey, NodeName, OwnInstance, Part, Publisher, QueryError, QueryResult,
-    ReplicaId, ReplicaStatus, Row, Table, TableName, TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value,
-    ValueRef, Watch, WatchBatch, backup, certs, export, keep_renewed, keep_up, kill, state_directory,
+    ColumnName, ColumnTypes, Consistency, DataType, Diagnostic, DiagnosticCode, DiagnosticLevel, Enrollee,
+    EnrollmentScope, EnrolmentToken, Error, ErrorCode, FeatureLevel, Found, FromValue, Invalid, IssuedCertificate,
+    Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, OwnInstance, Part, Publisher, QueryError,
+    QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName, TableRefusal, TableSchema, TableSnapshot,
+    UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export, keep_renewed, keep_up, kill,
+    state_directory,
 };
 #[doc(hidden)]
 pub use unum_sdk::{compression, multiset, result};

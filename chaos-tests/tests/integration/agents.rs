@@ -3,11 +3,13 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use unum_chaos_tests::findings::rows;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
 use unum_chaos_tests::harness::host::{print_line, skip};
 use unum_chaos_tests::harness::hung_mount;
 use unum_chaos_tests::harness::hung_mount::HungMount;
 use unum_chaos_tests::harness::query::number;
+use unum_client::{DataType, NodeDescription, NodeKey, Table};
 
 /// The environment variable that extends the hang, for example to ten minutes.
 const HANG_SECONDS: &str = "UNUM_HANG_SECONDS";
@@ -245,5 +247,25 @@ async fn command_output_is_published_as_tables() -> anyhow::Result<()> {
     let told = "SELECT COUNT(*) AS n FROM cluster_agents WHERE table_name = 'odd'";
     until("the problem is cleared", async || number(&client, told).await.filter(|rows| *rows == 0)).await?;
     assert_eq!(agent.terminate(WAIT_TIMEOUT)?, Some(0));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn first_push_keeps_all_digits_of_a_column_that_is_text_in_the_cluster() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let earlier = Table::new("funds", &[("balance", DataType::Text, "")])?.row(["2.000000000000000002".into()]);
+    client.publisher(NodeDescription::new(NodeKey::parse("web", "a")?)).push(vec![earlier.snapshot()]).await?;
+
+    let table = r#"funds=echo '{"balance": 1.000000000000000001, "share": 0.250000000000000001}'"#;
+    let endpoints = cluster.endpoints().join(",");
+    let args =
+        ["agent", "--node-type", "web", "--id", "b", "--every", "1h", "--table", table, "--endpoints", &endpoints];
+    let dir = tempfile::tempdir()?;
+    let _agent = Process::spawn(&binary("unum")?, &args.map(str::to_owned), &dir.path().join("agent.log"))?;
+    let pushed =
+        async || rows(&client, "SELECT balance, share FROM cluster_funds WHERE node_id = 'b'").await.ok()?.pop();
+    assert_eq!(until("the agent has pushed", pushed).await?, "1.000000000000000001|0.25");
     Ok(())
 }

@@ -261,6 +261,7 @@ impl<'a> Inference<'a> {
         }
         self.check_trailing_zeros(position, numbers.filter(|(value, _)| value.kind == Kind::Untyped), report)?;
         if let Some((Entry { text, line, .. }, _)) = rounded {
+            report.rounded_columns.push(name.to_string());
             let remedy = "declare the column TEXT with --schema to keep all digits";
             report
                 .notes

@@ -109,6 +109,8 @@ pub struct Parsed {
     pub notes: Vec<String>,
     /// Interpretations that may be unintended, each with its line and remedy.
     pub warnings: Vec<String>,
+    /// The columns whose numbers lost digits. They keep them if [`Existing`] has the column as TEXT.
+    pub rounded_columns: Vec<String>,
 }
 
 /// Input whose columns are typed, but whose cells are still text.
@@ -126,7 +128,14 @@ impl Draft {
         let table = Table::of(TableSchema::new(self.name.clone(), columns)?, rows);
         let report = std::mem::take(&mut self.sheet.report);
         let format = self.format;
-        Ok(Parsed { table, format, dialect: report.dialect, notes: report.notes, warnings: report.warnings })
+        Ok(Parsed {
+            table,
+            format,
+            dialect: report.dialect,
+            notes: report.notes,
+            warnings: report.warnings,
+            rounded_columns: report.rounded_columns,
+        })
     }
 }
 

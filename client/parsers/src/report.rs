@@ -13,6 +13,7 @@ pub(super) struct Report {
     pub(super) warnings: Vec<String>,
     /// Whether the table's existing columns can change the result.
     pub(super) depends_on_table: bool,
+    pub(super) rounded_columns: Vec<String>,
     reported: Vec<&'static str>,
 }
 

@@ -59,7 +59,7 @@ pub use client::Client;
 pub use error::Error;
 #[cfg(feature = "full")]
 pub use error_code::{ErrorCode, QueryError};
-pub use publisher::{Ack, OwnInstance, Publisher, state_directory};
+pub use publisher::{Ack, ColumnTypes, OwnInstance, Publisher, state_directory};
 #[doc(hidden)]
 pub use publisher::{split_rows, split_table};
 #[cfg(feature = "full")]

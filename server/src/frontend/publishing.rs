@@ -11,7 +11,7 @@ use crate::service::ingest::IngestService;
 use crate::service::ingest::registration::PublisherService;
 use crate::service::node_config::{ConfigService, WatchCursor};
 
-/// The calls of `unum.v1.Ingest`, `Config` and `Settings`. Each authorizes its caller for the node.
+/// The calls of `unum.v1.Ingest`, `Tables`, `Config` and `Settings`. Each authorizes its caller for the node.
 #[derive(Debug, Clone)]
 pub(crate) struct Publishing {
     ingest: IngestService,
@@ -97,6 +97,15 @@ impl Publishing {
         let cursor = if reverts { cursor.with_unconfirmed() } else { cursor };
         let watch = ConfigWatch { service: self.config.clone(), who, node, cursor };
         Ok(Box::pin(stream::try_unfold(watch, ConfigWatch::next)))
+    }
+
+    pub(super) async fn text_columns(
+        &self,
+        who: &Principal,
+        request: wire::TextColumnsRequest,
+    ) -> Result<wire::TextColumnsReply, ProposeError> {
+        self.permit(who, &node_key(request.node)?).await?;
+        Ok(wire::TextColumnsReply { columns: self.ingest.text_columns(&request.table, request.columns).await? })
     }
 
     pub(super) async fn read_settings(

@@ -36,6 +36,7 @@ const AGENT_METHODS: &[&str] = &[
     "Sessions/ReportKill",
     "Sessions/WatchKills",
     "Settings/Read",
+    "Tables/FindTextColumns",
 ];
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -59,6 +59,7 @@ pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(),
             ..SourceSpec::new(Kind::Command)
         };
         let source = sources::open(&spec, program).map_err(Error::Refused)?;
+        source.use_column_types(node.column_types());
         let feeder = node.feeder();
         node.feed(async move {
             let mut rounds = feeder.rounds(spec.interval);

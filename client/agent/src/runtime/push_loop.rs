@@ -103,6 +103,10 @@ impl Node {
         self.subscription = Some(self.publisher.on_config_transactions(handler));
     }
 
+    pub(super) fn column_types(&self) -> unum_sdk::ColumnTypes {
+        self.publisher.column_types()
+    }
+
     pub(super) fn key(&self) -> &NodeKey {
         &self.publisher.node().key
     }

@@ -255,6 +255,7 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Refresh
     collectors::start(&mut node, sources);
     let (others, clusters) = mpsc::channel(1);
     for source in sources {
+        source.source.use_column_types(node.column_types());
         node.feed(source::feed(source.clone(), shared.clone(), feeder.clone(), others.clone()));
     }
     node.feed(cluster::publish(clusters, sources.to_vec(), common.clone()));

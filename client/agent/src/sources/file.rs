@@ -1,19 +1,21 @@
 //! Command and file sources, which accept the same input as `unum push`.
 
-use std::sync::Once;
+use std::path::PathBuf;
+use std::sync::{Arc, Once, OnceLock};
 
 use async_trait::async_trait;
 use tokio::sync::Mutex;
 use unum_host::{Program, SharedFile};
-use unum_proto::model::TableSnapshot;
 use unum_proto::model::secrets::redacted;
+use unum_proto::model::{Column, DataType, TableSnapshot};
+use unum_sdk::ColumnTypes;
 use unum_sdk::config::ConfigRequest;
 
 use super::error::SourceError;
 use super::source::{Reading, SetOutcome, Source, TableSelection};
 use super::spec::{Kind, SourceSpec};
 use crate::config::command::Commands;
-use crate::parsers::{Columns, Existing, Options, ParseError, Reading as TextReading};
+use crate::parsers::{Columns, Existing, Options, ParseError, Parsed, Reading as TextReading};
 
 /// Input size limit, which keeps the agent's memory use low.
 const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -27,8 +29,9 @@ pub(super) struct TextSource {
     spec: SourceSpec,
     /// The [`topic`]s of the last run's notes and warnings, which are not logged again.
     told: Mutex<Vec<String>>,
-    /// The columns of the last table. An agent may not query those in the cluster.
+    /// The columns of the last table.
     columns: Mutex<Existing>,
+    cluster_types: OnceLock<ColumnTypes>,
     empty_warning: Once,
     stderr_warning: Once,
     truncation_warning: Once,
@@ -84,6 +87,7 @@ impl TextSource {
             spec: spec.clone(),
             told: Mutex::default(),
             columns: Mutex::default(),
+            cluster_types: OnceLock::new(),
             empty_warning: Once::new(),
             stderr_warning: Once::new(),
             truncation_warning: Once::new(),
@@ -138,8 +142,12 @@ impl TextSource {
     }
 
     /// Parses on a blocking thread, because the input may be large.
-    async fn parsed(&self, bytes: Vec<u8>, path: Option<std::path::PathBuf>) -> Result<Option<TableSnapshot>, String> {
-        let mut columns = self.columns.lock().await;
+    async fn parse(
+        &self,
+        bytes: Arc<Vec<u8>>,
+        path: Option<PathBuf>,
+        columns: &Existing,
+    ) -> Result<Option<Parsed>, String> {
         let (reading, table, mut options) = (self.reading.clone(), self.table.clone(), Options::default());
         options.existing = columns.clone();
         let read = move || {
@@ -154,11 +162,43 @@ impl TextSource {
             }
         };
         let read = tokio::task::spawn_blocking(read).await.map_err(|e| format!("cannot read rows: {e}"))?;
-        let rows = match read {
-            Ok(rows) => rows,
-            Err(ParseError::EmptyList) => return Ok(None),
-            Err(error) => return Err(for_source(&error.to_string())),
+        match read {
+            Ok(rows) => Ok(Some(rows)),
+            Err(ParseError::EmptyList) => Ok(None),
+            Err(error) => Err(for_source(&error.to_string())),
+        }
+    }
+
+    /// Parses the input, and parses it again if that rounded numbers that the cluster stores as TEXT.
+    async fn parse_exactly(
+        &self,
+        bytes: Vec<u8>,
+        path: Option<PathBuf>,
+        columns: &Existing,
+    ) -> Result<Option<Parsed>, String> {
+        let bytes = Arc::new(bytes);
+        let Some(rows) = self.parse(Arc::clone(&bytes), path.clone(), columns).await? else { return Ok(None) };
+        let Some(types) = self.cluster_types.get().filter(|_| !rows.rounded_columns.is_empty()) else {
+            return Ok(Some(rows));
         };
+        let texts = types.find_text(&self.table, rows.rounded_columns.clone()).await;
+        let texts = texts.map_err(|error| format!("cannot look up whether long numbers may be rounded: {error}"))?;
+        if texts.is_empty() {
+            return Ok(Some(rows));
+        }
+        let mut columns = Existing::default();
+        for column in &rows.table.snapshot().schema.columns {
+            let is_text = texts.iter().any(|name| name == column.name.as_str());
+            let data_type = if is_text { DataType::Text } else { column.data_type };
+            columns.add(Column { data_type, ..column.clone() }, true, true);
+        }
+        self.parse(bytes, path, &columns).await
+    }
+
+    /// Parses the input, and logs how it was interpreted.
+    async fn parsed(&self, bytes: Vec<u8>, path: Option<PathBuf>) -> Result<Option<TableSnapshot>, String> {
+        let mut columns = self.columns.lock().await;
+        let Some(rows) = self.parse_exactly(bytes, path, &columns).await? else { return Ok(None) };
         let mut told = self.told.lock().await;
         let is_new = |message: &&String| !told.contains(&topic(message));
         // Messages quote values, which may be secrets.
@@ -202,6 +242,10 @@ impl Source for TextSource {
             self.empty_warning.call_once(|| tracing::warn!(table = self.table, "{why}"));
         }
         Ok(Reading { tables: table.into_iter().collect(), ..Reading::default() })
+    }
+
+    fn use_column_types(&self, types: ColumnTypes) {
+        self.cluster_types.get_or_init(|| types);
     }
 
     async fn set(&self, requests: &[ConfigRequest]) -> Vec<SetOutcome> {

@@ -177,6 +177,9 @@ pub trait Source: fmt::Debug + Send + Sync {
         self.set(&requests).await.into_iter().map(Into::into).collect()
     }
 
+    /// Gives the source a way to look up the types that its tables have in the cluster.
+    fn use_column_types(&self, _types: unum_sdk::ColumnTypes) {}
+
     /// The source as the target of transactions, if it has an adapter.
     fn target(&self) -> Option<&dyn Target> {
         None

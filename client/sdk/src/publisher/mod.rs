@@ -9,6 +9,7 @@
 //! push supersedes it, except for rows of append-only tables.
 
 mod bases;
+mod column_types;
 #[cfg(test)]
 mod failover_tests;
 mod instance;
@@ -22,6 +23,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use column_types::ColumnTypes;
 pub use instance::{OwnInstance, state_directory};
 pub use parts::{split_rows, split_table};
 use tokio::sync::{Mutex, watch};

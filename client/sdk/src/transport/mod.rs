@@ -35,6 +35,7 @@ mod replies;
 mod shared_pushes;
 mod silence;
 mod status;
+mod tables;
 #[cfg(feature = "full")]
 mod unplanned;
 #[cfg(feature = "full")]
@@ -61,6 +62,7 @@ pub(crate) use query::execute;
 #[cfg(feature = "full")]
 pub(crate) use raw_result::{RawResult, Rows};
 pub(crate) use status::no_answer;
+pub(crate) use tables::text_columns;
 #[cfg(feature = "full")]
 pub(crate) use watch::{RawBatch, Update, WatchStream};
 pub(crate) use wrong_port::explain_wrong_port;

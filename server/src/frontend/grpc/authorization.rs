@@ -32,7 +32,7 @@ const USERS: &[Kind] = &[Kind::User];
 
 /// The client port's methods and the kinds of caller allowed for each. The services themselves check that a node acts
 /// only as itself.
-const METHODS: [(&str, &[Kind]); 39] = [
+const METHODS: [(&str, &[Kind]); 40] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),
@@ -56,6 +56,7 @@ const METHODS: [(&str, &[Kind]); 39] = [
     ("/unum.v1.Sessions/ReportKill", ALL),
     ("/unum.v1.Sessions/WatchKills", ALL),
     ("/unum.v1.Settings/Read", ALL),
+    ("/unum.v1.Tables/FindTextColumns", ALL),
     ("/unum.v1.Upgrade/Finalize", USERS),
     ("/unum.v1.Upgrade/Status", USERS),
     ("/arrow.flight.protocol.FlightService/DoAction", USERS),

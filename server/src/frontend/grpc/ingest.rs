@@ -1,4 +1,4 @@
-//! The `unum.v1.Ingest` service: pushes, and publisher registration and release.
+//! The `unum.v1.Ingest` and `Tables` services: pushes, and publisher registration and release.
 
 use std::sync::Arc;
 
@@ -36,7 +36,20 @@ service! {
     fn release(wire::ReleaseRequest) -> wire::ReleaseReply;
 }
 
+service! {
+    impl wire::tables_server::Tables => IngestApi;
+    fn find_text_columns(wire::TextColumnsRequest) -> wire::TextColumnsReply;
+}
+
 impl IngestApi {
+    async fn find_text_columns(
+        &self,
+        request: Request<wire::TextColumnsRequest>,
+    ) -> Result<Response<wire::TextColumnsReply>, Status> {
+        let who = principal(&request)?;
+        self.publishing.text_columns(&who, request.into_inner()).await.map(Response::new).map_err(from_propose)
+    }
+
     async fn publish(
         &self,
         request: Request<Streaming<wire::Push>>,

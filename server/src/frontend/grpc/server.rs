@@ -21,6 +21,7 @@ use unum_proto::wire::query_watch_server::QueryWatchServer;
 use unum_proto::wire::replica_server::ReplicaServer;
 use unum_proto::wire::sessions_server::SessionsServer;
 use unum_proto::wire::settings_server::SettingsServer;
+use unum_proto::wire::tables_server::TablesServer;
 use unum_proto::wire::upgrade_server::UpgradeServer;
 use unum_raft::Group;
 use unum_raft::transport::REPLICA_MESSAGE_BYTES_MAX;
@@ -166,7 +167,9 @@ pub async fn serve(
     };
     let overload = Overload::new();
     let ingest = IngestApi { publishing: Arc::new(publishing.clone()), overload: overload.clone(), stop: stop.clone() };
-    let ingest = IngestServer::new(ingest)
+    let ingest = Arc::new(ingest);
+    let tables = TablesServer::from_arc(Arc::clone(&ingest));
+    let ingest = IngestServer::from_arc(ingest)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let flight = flight::service(Arc::clone(&query), log_ins.clone());
@@ -198,6 +201,7 @@ pub async fn serve(
         .layer(layer_fn(move |service| Admission { service, overload: overload.clone() }))
         .layer(layer_fn(move |service| Authorization::new(service, Arc::clone(&permitted))))
         .add_service(cluster.only(ingest))
+        .add_service(cluster.only(tables))
         .add_service(cluster.only(query))
         .add_service(cluster.only(watch))
         .add_service(cluster.only(config))

@@ -16,6 +16,7 @@
 //!
 //! Pushes that change nothing bypass batching; see `unchanged`.
 
+mod columns;
 mod gather;
 mod identity;
 mod linger;
