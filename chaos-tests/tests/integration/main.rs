@@ -33,6 +33,7 @@ mod large_results;
 mod large_tables;
 mod manual;
 mod membership;
+mod mysql_answers;
 mod mysql_warnings;
 mod nodes;
 mod one_address;

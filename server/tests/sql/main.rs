@@ -3,6 +3,7 @@
 // Test helpers may unwrap, like the tests themselves.
 #![allow(clippy::unwrap_used)]
 
+mod evaluation;
 mod fixture;
 mod freshness;
 mod grants;

@@ -12,6 +12,7 @@ use sqlparser::ast::{
 use super::Catalog;
 use super::walk::{alias_of, lower};
 use crate::error_messages::RENAMED;
+use crate::mysql::json_table::column_names;
 use crate::syntax::visit::VisitMut;
 
 /// Renames all tables if any of them has the same name as a column.
@@ -41,8 +42,12 @@ fn tables_are_called_as_columns(query: &mut Query, catalog: &Catalog<'_>) -> boo
 
         fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
             self.called.extend(alias_of(factor));
-            if let TableFactor::Table { name, .. } = factor {
-                self.tables.push(name.clone());
+            match factor {
+                TableFactor::Table { name, .. } => self.tables.push(name.clone()),
+                TableFactor::JsonTable { columns, .. } => {
+                    self.columns.extend(column_names(columns).into_iter().map(lower))
+                }
+                _ => {}
             }
             ControlFlow::Continue(())
         }
@@ -83,7 +88,9 @@ impl VisitorMut for Renames {
 
     fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
         match factor {
-            TableFactor::Table { alias: Some(alias), .. } | TableFactor::Derived { alias: Some(alias), .. } => {
+            TableFactor::Table { alias: Some(alias), .. }
+            | TableFactor::Derived { alias: Some(alias), .. }
+            | TableFactor::JsonTable { alias: Some(alias), .. } => {
                 self.name(&mut alias.name);
             }
             TableFactor::Table { name, alias, .. } => {

@@ -5,6 +5,7 @@
 //! | A whole ORDER BY key | Select list, then tables |
 //! | HAVING, outside of aggregates and subqueries | GROUP BY columns, then select list, then tables |
 //! | Elsewhere in GROUP BY, HAVING or ORDER BY | Tables, then select list |
+//! | A subquery in the select list | Tables, then the preceding select-list items |
 //! | Any other clause | Tables |
 //!
 //! Enclosing queries are searched last. A column becomes `table.column`, and an alias becomes a position or a copy of
@@ -113,6 +114,7 @@ impl<'a> Binder<'a> {
             binder.bind(&mut select.named_window)?;
             let outputs = binder.select_list(select, !order.is_empty(), names)?;
             binder.scope_mut().outputs = outputs;
+            binder.scope_mut().earlier_aliases.clear();
             binder.group_by(select)?;
             let search = Search::Having { group_keys: group_keys(&select.group_by) };
             binder.bind_with(&mut select.having, search)?;
@@ -165,6 +167,7 @@ impl<'a> Binder<'a> {
             let own_name = item_name(&item).cloned();
             if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = &mut item {
                 self.bind(expr)?;
+                self.scope_mut().earlier_aliases.extend(own_name.as_ref().map(|name| (lower(name), expr.clone())));
                 // An unaliased expression can be referred to by its text, in backticks.
                 let typed = names.filter(|_| !matches!(expr, Expr::Value(_)));
                 let typed = typed.and_then(|names| names.get(select.projection.len(), count)).map(str::to_lowercase);
@@ -359,16 +362,13 @@ impl<'a> Binder<'a> {
             let found = match reference {
                 Expr::Identifier(name) => match (scope.column(name), scope.output(name)) {
                     (Found::One(column), _) => Some(column),
-                    (_, Found::One(output)) => {
-                        let mut aliased = output.expr.clone();
-                        // Copied into a subquery, COUNT(*) would count the subquery's rows.
-                        if depth > 0 && contains(&mut aliased, |part| self.catalog.aggregates(part) || is_window(part))
-                        {
-                            return Ok(None);
+                    (_, Found::One(output)) => return self.aliased(output.expr.clone(), depth),
+                    (Found::None, _) if !scope.is_incomplete => {
+                        match scope.earlier_aliases.iter().find(|(alias, _)| depth > 0 && *alias == lower(name)) {
+                            Some((_, aliased)) => return self.aliased(aliased.clone(), depth),
+                            None => None,
                         }
-                        return self.expand(aliased).map(Some);
                     }
-                    (Found::None, _) if !scope.is_incomplete => None,
                     _ => return Ok(None),
                 },
                 Expr::CompoundIdentifier(parts) => scope.qualified_column(parts),
@@ -384,6 +384,15 @@ impl<'a> Binder<'a> {
             return Ok(Some(column));
         }
         Ok(None)
+    }
+
+    /// The expression for an alias of the query that is `depth` levels further out.
+    fn aliased(&mut self, mut expr: Expr, depth: usize) -> Result<Option<Expr>, Error> {
+        // Copied into a subquery, COUNT(*) would count the subquery's rows.
+        if depth > 0 && contains(&mut expr, |part| self.catalog.aggregates(part) || is_window(part)) {
+            return Ok(None);
+        }
+        self.expand(expr).map(Some)
     }
 
     /// Counts a copy of an aliased expression against the statement's limit.

@@ -7,7 +7,7 @@ use sqlparser::ast::{
 
 use super::bind::Binder;
 use crate::Error;
-use crate::mysql::expr::{call, object_name};
+use crate::mysql::expr::{object_name, row_text};
 
 impl Binder<'_> {
     /// Replaces the wildcard of such a call with one value per row. Other expressions are unchanged.
@@ -30,8 +30,7 @@ impl Binder<'_> {
             let why = format!("cannot expand DISTINCT {item}; list the columns, as in COUNT(DISTINCT a, b)");
             return Err(Error::Invalid(why));
         };
-        // Distinct rows have distinct JSON encodings.
-        let row = call("json_array", columns.into_iter().map(|column| column.expr).collect());
+        let row = row_text(columns.into_iter().map(|column| column.expr).collect());
         *argument = FunctionArgExpr::Expr(self.expand(row)?);
         Ok(())
     }

@@ -13,6 +13,7 @@ use super::walk::{alias_of, lower};
 use crate::Error;
 use crate::error_messages::RENAMED;
 use crate::mysql::expr;
+use crate::mysql::json_table::column_names;
 use crate::mysql::operator::{Binary, Operator};
 use crate::mysql::query_rewrites::select::name;
 
@@ -25,15 +26,19 @@ impl Binder<'_> {
         let enclosing = self.tables.len();
         let mut scope = Scope::default();
         for table in from {
-            scope.extend(self.joins(table, enclosing)?);
+            let joined = self.joins(table, enclosing, &mut scope)?;
+            scope.extend(joined);
         }
         Ok(scope)
     }
 
-    /// `enclosing` is the number of entries in `self.tables` that belong to enclosing queries.
-    fn joins(&mut self, table: &mut TableWithJoins, enclosing: usize) -> Result<Scope, Error> {
+    /// `enclosing` is the number of entries in `self.tables` that belong to enclosing queries. `preceding` has the
+    /// tables before the last comma.
+    fn joins(&mut self, table: &mut TableWithJoins, enclosing: usize, preceding: &mut Scope) -> Result<Scope, Error> {
+        self.document(&mut table.relation, preceding, &mut Scope::default())?;
         let mut scope = self.factor(&mut table.relation, enclosing)?;
         for join in &mut table.joins {
+            self.document(&mut join.relation, preceding, &mut scope)?;
             let mut right = self.factor(&mut join.relation, enclosing)?;
             if let Some(names) = shared_names(join, &scope.columns, &right.columns) {
                 share(join, &names, &mut scope, &mut right)?;
@@ -48,6 +53,16 @@ impl Binder<'_> {
         Ok(scope)
     }
 
+    /// Binds the document of a `JSON_TABLE`, which can read all tables to its left.
+    fn document(&mut self, factor: &mut TableFactor, preceding: &mut Scope, joined: &mut Scope) -> Result<(), Error> {
+        let TableFactor::JsonTable { json_expr, .. } = factor else { return Ok(()) };
+        *preceding = self.within(std::mem::take(preceding), |binder| {
+            *joined = binder.within(std::mem::take(joined), |binder| binder.bind(json_expr))?;
+            Ok(())
+        })?;
+        Ok(())
+    }
+
     fn factor(&mut self, factor: &mut TableFactor, enclosing: usize) -> Result<Scope, Error> {
         let typed = alias_of(factor);
         let (columns, schema, alias) = match factor {
@@ -56,11 +71,14 @@ impl Binder<'_> {
                 (columns, schema, alias)
             }
             TableFactor::Derived { subquery, alias, .. } => (self.query(subquery, None)?, None, alias),
+            TableFactor::JsonTable { columns, alias, .. } => {
+                (Some(column_names(columns).into_iter().map(|name| (lower(name), false)).collect()), None, alias)
+            }
             TableFactor::NestedJoin { table_with_joins, alias: None } => {
-                return self.joins(table_with_joins, enclosing);
+                return self.joins(table_with_joins, enclosing, &mut Scope::default());
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
-                self.joins(table_with_joins, enclosing)?;
+                self.joins(table_with_joins, enclosing, &mut Scope::default())?;
                 (None, None, alias)
             }
             _ => return Ok(Scope { is_incomplete: true, ..Scope::default() }),

@@ -25,6 +25,21 @@ pub(super) fn is_volatile(expr: &Expr) -> bool {
     matches!(function_name(expr), Some("random" | "sleep" | "uuid"))
 }
 
+/// Drops the ORDER BY clause of an aggregation without GROUP BY, whose keys need not be grouped because it has one row.
+pub(super) fn drop_needless_order(select: &mut Select, order_by: &mut Option<OrderBy>, catalog: &Catalog<'_>) {
+    if order_by.is_none() || plain_keys(select) != Some(&[]) {
+        return;
+    }
+    let tables = own_tables(select);
+    // An unknown name stays, so that DataFusion reports it.
+    if contains(&mut select.projection, |expr| catalog.aggregates(expr))
+        && contains(order_by, |expr| is_column_of(expr, &tables))
+        && !contains(order_by, |expr| column_name(expr).is_some() && !is_column_of(expr, &tables))
+    {
+        *order_by = None;
+    }
+}
+
 /// Aggregates the ungrouped columns that have only one value per group. DataFusion rejects those that remain.
 pub(super) fn aggregate_determined(
     select: &mut Select,

@@ -10,8 +10,10 @@ mod dependencies;
 mod distinct_rows;
 mod from;
 mod grouping;
+mod json_table;
 mod order_by;
 mod quantified;
+mod recursion;
 mod scope;
 mod split;
 mod unique_columns;
@@ -19,6 +21,7 @@ mod walk;
 
 use std::ops::ControlFlow;
 
+pub(crate) use json_table::DOCUMENT;
 use sqlparser::ast::{Cte, Expr, ObjectName, OrderBy, Query, SetExpr, Statement as Ast, VisitorMut};
 
 use crate::Error;
@@ -59,6 +62,8 @@ pub(crate) fn analyze(statement: &mut Ast, names: &ColumnNames, catalog: &Catalo
         return Err(error);
     }
     quantified::rewrite(query)?;
+    recursion::rewrite(query);
+    json_table::rewrite(query);
     alias_conflicts::rename(query, catalog);
     Ok(())
 }
@@ -76,6 +81,7 @@ impl Clauses<'_> {
     fn body(&mut self, body: &mut SetExpr, order_by: &mut Option<OrderBy>) -> Result<(), Error> {
         match body {
             SetExpr::Select(select) => {
+                grouping::drop_needless_order(select, order_by, self.catalog);
                 grouping::aggregate_determined(select, order_by, &self.ctes, self.catalog);
                 grouping::rewrite(select, order_by, self.catalog, &mut self.splits)?;
                 order_by::rewrite(select, order_by, self.catalog)

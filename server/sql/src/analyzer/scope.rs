@@ -51,6 +51,8 @@ pub(super) struct Scope {
     pub shares_columns: bool,
     /// The select list. It is empty until the clauses that can refer to it are bound.
     pub outputs: Vec<Output>,
+    /// While the select list is bound, the aliases so far. Only its subqueries can refer to them.
+    pub earlier_aliases: Vec<(String, Expr)>,
 }
 
 /// The result of looking up a name.

@@ -4,20 +4,53 @@
 //! client sees the original names, from [`ColumnNames`].
 
 use std::collections::{HashMap, HashSet};
+use std::ops::ControlFlow;
 
-use sqlparser::ast::{Expr, Ident, Query, SelectItem, SetExpr};
+use sqlparser::ast::{Expr, Ident, Query, SelectItem, SetExpr, TableFactor, VisitorMut};
 
 use super::walk::{Step, item_expr, item_name, lower, sort_keys, walk};
 use crate::error_messages::RENAMED;
 use crate::mysql::query_rewrites::select::{column_name, name};
 use crate::statement::ColumnNames;
+use crate::syntax::visit::VisitMut;
 
 /// The new aliases of renamed columns, by their lowercase original names.
 type Renamed = HashMap<String, Ident>;
 
-/// Renames duplicate result columns of the outermost query.
+/// Renames duplicate result columns of the outermost query, and of inner ones whose own names are not used.
 pub(super) fn rename(query: &mut Query, names: &ColumnNames) {
+    let _: ControlFlow<()> = query.visit(&mut UnusedNames);
     in_query(query, names);
+}
+
+/// Finds the queries that have a column list, and the later operands of set operations.
+struct UnusedNames;
+
+impl VisitorMut for UnusedNames {
+    type Break = ();
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
+        for cte in query.with.iter_mut().flat_map(|with| &mut with.cte_tables) {
+            if !cte.alias.columns.is_empty() {
+                in_query(&mut cte.query, &ColumnNames::default());
+            }
+        }
+        let mut body = query.body.as_mut();
+        while let SetExpr::SetOperation { left, right, .. } = body {
+            in_body(right, &ColumnNames::default());
+            body = left;
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Derived { subquery, alias: Some(alias), .. } = factor
+            && !alias.columns.is_empty()
+        {
+            in_query(subquery, &ColumnNames::default());
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 fn in_query(query: &mut Query, names: &ColumnNames) -> Renamed {

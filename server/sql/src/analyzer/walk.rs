@@ -103,6 +103,7 @@ pub(super) fn alias_of(factor: &TableFactor) -> Option<String> {
     match factor {
         TableFactor::Table { alias: Some(alias), .. }
         | TableFactor::Derived { alias: Some(alias), .. }
+        | TableFactor::JsonTable { alias: Some(alias), .. }
         | TableFactor::NestedJoin { alias: Some(alias), .. } => Some(lower(&alias.name)),
         TableFactor::Table { name, .. } => name.0.last().and_then(|part| part.as_ident()).map(lower),
         _ => None,

@@ -22,8 +22,8 @@ use super::functions::bits;
 use super::functions::definition::{Outcome, Stop, some};
 use super::operator::Binary;
 use super::types::Type;
-use super::value::{Decimal, Number, Value, quotient_digits};
-use super::warnings;
+use super::value::{DIGITS_MAX, Decimal, Number, Value, quotient_digits};
+use super::{non_finite, warnings};
 use crate::Error;
 
 /// A chain of arithmetic operators, evaluated from left to right.
@@ -40,10 +40,22 @@ impl Arithmetic {
     pub(super) fn call(first: Expr, steps: Vec<(Binary, Type)>, rest: Vec<Expr>) -> Result<Expr> {
         let function = Self { steps, signature: Signature::user_defined(Volatility::Immutable) };
         let args: Vec<Expr> = std::iter::once(first).chain(rest).collect();
-        if let Some(value) = folded(&args, |known| function.evaluate(known, 1))? {
+        // An error is raised when the call runs, which a condition may prevent.
+        if let Ok(Some(value)) = folded(&args, |known| function.evaluate(known, 1)) {
             return Ok(value);
         }
         Ok(Expr::ScalarFunction(ScalarFunction::new_udf(Arc::new(ScalarUDF::from(function)), args)))
+    }
+
+    /// Whether some operands make a step overflow or fail otherwise.
+    pub(super) fn can_fail(&self) -> bool {
+        use Binary::{Add, Divide, DivideWhole, Multiply, Subtract};
+        self.steps.iter().any(|step| match step {
+            // The type grows with the operands, up to its limit.
+            (Add | Subtract | Multiply | Divide, Type::Decimal(precision, _)) => *precision == DIGITS_MAX,
+            (Add | Subtract | Multiply | Divide | DivideWhole, _) | (_, Type::Bytes) => true,
+            _ => false,
+        })
     }
 
     fn returns(&self) -> Type {
@@ -63,10 +75,12 @@ impl Arithmetic {
         for row in 0..rows {
             let mut left = columns[0].get(row);
             for ((op, data_type), right) in self.steps.iter().zip(&columns[1..]) {
-                left = match apply(*op, &left, &right.get(row), *data_type) {
+                let right = right.get(row);
+                left = match apply(*op, &left, &right, *data_type) {
                     Ok(value) => value,
                     Err(Stop::Null) => Value::Null,
                     Err(Stop::Error(what)) => return exec_err!("{what}"),
+                    Err(Stop::OutOfRange(_)) if non_finite::is_cause([&left, &right]) => Value::Null,
                     Err(Stop::OutOfRange(what)) => return Err(Error::overflow(what)),
                 };
             }
@@ -75,7 +89,8 @@ impl Arithmetic {
         made.finish()
     }
 
-    /// Vectorized fast path for `+`, `-` and `*` when every step returns a double.
+    /// Vectorized fast path for `+`, `-` and `*` when every step returns a double. It leaves results that are not
+    /// finite to the row-by-row path.
     fn of_doubles(&self, args: &[ColumnarValue], rows: usize) -> Result<Option<ArrayRef>> {
         use Binary::{Add, Multiply, Subtract};
         let plain = |(op, made): &(Binary, Type)| *made == Type::Double && matches!(op, Add | Subtract | Multiply);
@@ -96,8 +111,8 @@ impl Arithmetic {
             };
             left = arrow::compute::binary(&left, right, combine)?;
         }
-        if let Some(wrong) = left.iter().flatten().find(|value| !value.is_finite()) {
-            return Err(Error::overflow(format!("DOUBLE value is out of range: {wrong}")));
+        if left.iter().flatten().any(|value| !value.is_finite()) {
+            return Ok(None);
         }
         Ok(Some(Arc::new(left)))
     }
@@ -167,7 +182,7 @@ pub(super) fn apply(op: Binary, left: &Value<'_>, right: &Value<'_>, data_type: 
         comparison if comparison.is_comparison() => {
             let order = some(compare(left, right))?;
             return Ok(Value::bool(match comparison {
-                Binary::Equal => order.is_eq(),
+                Binary::Equal | Binary::When => order.is_eq(),
                 Binary::NotEqual => order.is_ne(),
                 Binary::Less => order.is_lt(),
                 Binary::LessOrEqual => order.is_le(),

@@ -6,7 +6,7 @@ use sqlparser::ast::{
 };
 use sqlparser::parser::Parser;
 
-use super::expr::{call, null, number, object_name, operate, operator, plain_args, text, unnamed};
+use super::expr::{call, null, number, object_name, operate, operator, plain_args, row_text, text, unnamed};
 use super::operator::{Binary, Operator};
 use super::{intervals, list_aggregates};
 use crate::syntax::dialect::{INTERVAL, UnumDialect};
@@ -260,10 +260,28 @@ fn aggregate(name: &str, function: &mut Function) -> Option<Expr> {
         "row_number" | "rank" | "dense_rank" | "ntile" => {
             operator(Operator::Signed, vec![Expr::Function(function.clone())])
         }
+        "lag" | "lead" => return with_computed_default(function),
         "count" => count(function.clone()),
         "group_concat" => group_concat(function.clone()),
         _ => return None,
     })
+}
+
+/// Rewrites `LAG` or `LEAD` unless its default is a literal, which is all that DataFusion accepts.
+fn with_computed_default(function: &mut Function) -> Option<Expr> {
+    let FunctionArguments::List(list) = &mut function.args else { return None };
+    let [_, _, FunctionArg::Unnamed(FunctionArgExpr::Expr(default))] = list.args.as_slice() else { return None };
+    if matches!(default, Expr::Value(_)) || function.null_treatment.is_some() {
+        return None;
+    }
+    let default = default.clone();
+    list.args.pop();
+    // The same call on a constant is NULL exactly where the row does not exist.
+    let mut probe = function.clone();
+    if let FunctionArguments::List(list) = &mut probe.args {
+        list.args[0] = unnamed(number("1"));
+    }
+    Some(operator(Operator::Case, vec![Expr::Function(probe), Expr::Function(function.clone()), default]))
 }
 
 /// Makes a bitwise aggregate return its identity value instead of NULL for empty input.
@@ -334,8 +352,7 @@ fn count(mut function: Function) -> Expr {
     {
         let parts = exprs(&mut list.args);
         let unknown = parts.iter().map(|part| Expr::IsNull(Box::new(part.clone()))).collect();
-        // Distinct tuples have distinct JSON encodings.
-        let row = call("json_array", parts);
+        let row = row_text(parts);
         list.args = vec![unnamed(operator(Operator::Case, vec![operator(Operator::Or, unknown), null(), row]))];
     }
     Expr::Function(function)

@@ -131,7 +131,7 @@ fn first_moment() -> Option<NaiveDateTime> {
     NaiveDate::from_ymd_opt(-1, 1, 1)?.and_hms_opt(0, 0, 0)
 }
 
-/// Unwraps a JSON scalar for BETWEEN, GREATEST and LEAST, which do not compare as JSON. Strings lose their quotes.
+/// Unwraps a JSON scalar for GREATEST and LEAST, which do not compare as JSON. Strings lose their quotes.
 pub(super) static JSON_SCALAR: Definition = Definition::new(
     "json_scalar",
     "json_scalar(json)",

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use chrono::{Datelike, Duration, NaiveDateTime, Timelike};
 
-use super::functions::definition::{Call, Definition, Stop, some};
+use super::functions::definition::{Definition, Stop, some};
 use super::types::Type;
-use super::value::{Decimal, Value};
+use super::value::{Clock, Decimal, Value};
 
 /// Converts a value to the call's return type.
 pub(super) static CONVERT: Definition = Definition::new(
@@ -171,24 +171,20 @@ pub(super) static TEMPORAL: Definition = Definition::new(
     |_| Type::Null,
     |call| match call.returns {
         Type::DateTime(digits) => {
-            let (time, _) = datetime_or_today(call)?;
+            let (time, _) = call.datetime(0)?;
             some(rounded(time, digits)).map(|time| Value::DateTime(time, digits))
         }
-        Type::Time(digits) => {
-            let (clock, _) = call.time(0)?;
-            let step = 10_i64.pow(u32::from(6_u8.saturating_sub(digits)));
-            let micros = (clock.micros().abs() + step / 2) / step * step * clock.micros().signum();
-            Ok(Value::Time(super::value::Clock::clamped(micros), digits))
-        }
+        Type::Time(digits) => Ok(Value::Time(rounded_time(call.time(0)?.0, digits), digits)),
         _ => call.date(0).map(Value::Date),
     },
 );
 
-fn datetime_or_today(call: &Call<'_>) -> Result<(NaiveDateTime, u8), Stop> {
-    call.datetime(0)
+pub(super) fn rounded_time(clock: Clock, digits: u8) -> Clock {
+    let step = 10_i64.pow(u32::from(6_u8.saturating_sub(digits)));
+    Clock::clamped((clock.micros().abs() + step / 2) / step * step * clock.micros().signum())
 }
 
-fn rounded(time: NaiveDateTime, digits: u8) -> Option<NaiveDateTime> {
+pub(super) fn rounded(time: NaiveDateTime, digits: u8) -> Option<NaiveDateTime> {
     let step = 10_i64.pow(u32::from(6_u8.saturating_sub(digits)));
     let micros = i64::from(time.nanosecond() / 1_000);
     let up = (micros + step / 2) / step * step - micros;
@@ -246,6 +242,7 @@ pub(super) static JSON: Definition = Definition::new(
     |call| {
         let text = call.text(0)?;
         match call.value(0)? {
+            Value::Double(double) if !double.is_finite() => Err(Stop::Null),
             Value::Json(_) | Value::Int(_) | Value::UInt(_) | Value::Decimal(_) | Value::Double(_) => {
                 Ok(Value::Json(text.into_owned().into()))
             }

@@ -64,6 +64,11 @@ pub(crate) fn operator(operator: Operator, args: Vec<Expr>) -> Expr {
     call(operator.name(), args)
 }
 
+/// A string that is distinct for distinct rows: their JSON encoding.
+pub(crate) fn row_text(values: Vec<Expr>) -> Expr {
+    operator(Operator::Text, vec![call("json_array", values)])
+}
+
 /// Returns the operands if `expr` is a call to `operator`.
 pub(crate) fn operands(expr: &mut Expr, operator: Operator) -> Option<Vec<&mut Expr>> {
     let args = called(expr, operator.name())?;

@@ -260,10 +260,12 @@ pub(crate) enum Binary {
     GreaterOrEqual,
     /// `<=>`
     Same,
+    /// The comparison in `CASE a WHEN b`. It is `=`, but compares JSON as a string or a number.
+    When,
 }
 
 /// Each operator with its one-character chain code and its SQL spelling.
-const SIGNS: [(Binary, char, &str); 18] = [
+const SIGNS: [(Binary, char, &str); 19] = [
     (Binary::Add, '+', "+"),
     (Binary::Subtract, '-', "-"),
     (Binary::Multiply, '*', "*"),
@@ -282,6 +284,7 @@ const SIGNS: [(Binary, char, &str); 18] = [
     (Binary::Greater, '>', ">"),
     (Binary::GreaterOrEqual, 'G', ">="),
     (Binary::Same, 's', "<=>"),
+    (Binary::When, 'w', "="),
 ];
 
 impl Binary {
@@ -301,8 +304,8 @@ impl Binary {
     }
 
     pub(crate) fn is_comparison(self) -> bool {
-        use Binary::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual, Same};
-        matches!(self, Equal | NotEqual | Less | LessOrEqual | Greater | GreaterOrEqual | Same)
+        use Binary::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual, Same, When};
+        matches!(self, Equal | NotEqual | Less | LessOrEqual | Greater | GreaterOrEqual | Same | When)
     }
 
     /// The equivalent comparison with the operands swapped.

@@ -7,8 +7,8 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     BinaryOperator, Expr, JoinConstraint, JoinOperator, LimitClause, NamedWindowExpr, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TrimWhereField, UnaryOperator, Value, ValueWithSpan,
-    VisitorMut,
+    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TableWithJoins, TrimWhereField, UnaryOperator, Value,
+    ValueWithSpan, VisitorMut,
 };
 
 use super::binary::{binary, in_list, nested};
@@ -99,13 +99,13 @@ impl VisitorMut for Rewriter<'_> {
         for part in [&mut select.selection, &mut select.having].into_iter().flatten() {
             to_condition(part);
         }
-        for join in select.from.iter_mut().flat_map(|table| &mut table.joins) {
-            if let JoinOperator::StraightJoin(constraint) = &join.join_operator {
-                join.join_operator = JoinOperator::Inner(constraint.clone());
-            }
-            if let Some(JoinConstraint::On(part)) = constraint(&mut join.join_operator) {
-                to_condition(part);
-            }
+        select.from.iter_mut().for_each(joins);
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<Error> {
+        if let TableFactor::NestedJoin { table_with_joins, .. } = factor {
+            joins(table_with_joins);
         }
         ControlFlow::Continue(())
     }
@@ -148,6 +148,21 @@ impl VisitorMut for Rewriter<'_> {
                 ControlFlow::Continue(())
             }
             Err(error) => ControlFlow::Break(error),
+        }
+    }
+}
+
+/// Replaces the synonyms of INNER JOIN, and converts the ON clauses to conditions.
+fn joins(table: &mut TableWithJoins) {
+    for join in &mut table.joins {
+        if let JoinOperator::StraightJoin(constraint)
+        | JoinOperator::CrossJoin(constraint @ (JoinConstraint::On(_) | JoinConstraint::Using(_))) =
+            &join.join_operator
+        {
+            join.join_operator = JoinOperator::Inner(constraint.clone());
+        }
+        if let Some(JoinConstraint::On(part)) = constraint(&mut join.join_operator) {
+            to_condition(part);
         }
     }
 }
@@ -219,7 +234,7 @@ fn rewritten(expr: Expr, context: &Context<'_>) -> Result<Expr, Error> {
             let mut args = Vec::with_capacity(2 * conditions.len() + 1);
             for when in conditions {
                 args.push(match &operand {
-                    Some(operand) => operate(nested(operand.as_ref().clone()), Binary::Equal, when.condition),
+                    Some(operand) => operate(nested(operand.as_ref().clone()), Binary::When, when.condition),
                     None => when.condition,
                 });
                 args.push(when.result);
@@ -297,7 +312,9 @@ fn call_bare(name: &str, context: &Context<'_>) -> Result<Expr, Error> {
 /// The type of a literal such as `TIMESTAMP '…'`, with the fractional precision of its text.
 fn typed_name(data_type: &sqlparser::ast::DataType, value: &str) -> String {
     let name = data_type.to_string().to_uppercase();
-    let digits = value.rsplit_once('.').map_or(0, |(_, fraction)| fraction.len().min(6));
+    let digits = value
+        .rsplit_once('.')
+        .map_or(0, |(_, fraction)| fraction.bytes().take_while(u8::is_ascii_digit).take(6).count());
     match name.as_str() {
         "TIMESTAMP" | "DATETIME" | "TIME" if digits > 0 => format!("{name}({digits})"),
         _ => name,

@@ -13,11 +13,13 @@ use datafusion::logical_expr::{
 };
 
 use super::columns::Builder;
+use super::conversion::FINITE;
 use super::evaluation::{Arguments, folded, invoked};
 use super::functions::definition::{Call, Definition, Memo, Stop};
 use super::running::Watch;
 use super::types::Type;
 use super::value::Value;
+use super::{fallible, non_finite};
 use crate::Error;
 
 /// A scalar function with its resolved return type.
@@ -31,8 +33,11 @@ impl Evaluated {
     /// Builds a call, or folds it to a literal if all arguments are constant.
     pub(super) fn call(definition: &'static Definition, returns: Type, args: Vec<Expr>) -> Result<Expr> {
         let function = Self { definition, returns, signature: Signature::user_defined(Volatility::Immutable) };
-        if let Some(value) = folded(&args, |known| function.evaluate(known, 1))? {
-            return Ok(value);
+        match folded(&args, |known| function.evaluate(known, 1)) {
+            Ok(Some(value)) => return Ok(value),
+            Err(error) if !fallible::rejects_values(definition.name, returns) => return Err(error),
+            // The error is raised when the call runs, which a condition may prevent.
+            Ok(None) | Err(_) => {}
         }
         let function = Arc::new(ScalarUDF::from(function));
         Ok(Expr::ScalarFunction(ScalarFunction::new_udf(function, args)))
@@ -42,6 +47,10 @@ impl Evaluated {
     pub(super) fn of(function: &ScalarUDF) -> Option<&'static Definition> {
         let function: &dyn Any = function.inner().as_ref();
         function.downcast_ref::<Self>().map(|evaluated| evaluated.definition)
+    }
+
+    pub(super) fn returns(&self) -> Type {
+        self.returns
     }
 
     fn evaluate(&self, args: &[ColumnarValue], rows: usize) -> Result<ArrayRef> {
@@ -61,6 +70,10 @@ impl Evaluated {
                 Ok(value) => made.push(&value, name)?,
                 Err(Stop::Null) => made.push(&Value::Null, name)?,
                 Err(Stop::Error(what)) => return exec_err!("{}", self.definition.with_usage(what)),
+                // Aggregates skip such values, so an infinite total is an overflow.
+                Err(Stop::OutOfRange(_)) if name != FINITE.name && non_finite::is_cause(&values) => {
+                    made.push(&Value::Null, name)?
+                }
                 Err(Stop::OutOfRange(what)) => return Err(Error::overflow(what)),
             }
         }

@@ -128,7 +128,7 @@ impl Type {
         }
     }
 
-    /// The type without hidden digits, used for output, comparison and sorting.
+    /// The type without hidden digits, used for output, sorting and grouping.
     pub fn plain(self) -> Self {
         match self {
             Self::Decimal(precision, _) if precision > DIGITS_MAX => {

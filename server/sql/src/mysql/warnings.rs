@@ -70,6 +70,12 @@ pub fn no_time(of: &str, text: &str) {
     add_warning(|| invalid_value(INCORRECT_VALUE, of, text));
 }
 
+/// Warns that a calculation treated NaN or infinity as NULL.
+pub(super) fn not_finite() {
+    let message = || format!("{INCORRECT_VALUE}DOUBLE value: NaN or infinity was treated as NULL");
+    add_warning(|| Diagnostic::new(DiagnosticCode::InvalidValue, message()));
+}
+
 /// Warns about a division by zero.
 pub fn division_by_zero() {
     add_warning(|| Diagnostic::new(DiagnosticCode::DivisionByZero, DIVISION_BY_ZERO));

@@ -36,7 +36,7 @@ impl PhysicalOptimizerRule for CooperativeJoins {
 
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
         let wrapped = plan.transform_up(|plan| {
-            Ok(match plan.name().ends_with("JoinExec") || plan.name() == "UnnestExec" {
+            Ok(match plan.name().ends_with("JoinExec") || ["JsonTableExec", "UnnestExec"].contains(&plan.name()) {
                 true => Transformed::yes(Arc::new(CooperativeExec::new(watched(plan)?)) as _),
                 false => Transformed::no(plan),
             })

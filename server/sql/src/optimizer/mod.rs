@@ -1,4 +1,6 @@
-//! Additions to DataFusion's optimizer: cooperative scheduling of joins, and workarounds for DataFusion bugs.
+//! Additions to DataFusion's optimizer: cooperative scheduling of joins, guards for expressions that can fail, and
+//! workarounds for DataFusion bugs.
 
 pub mod cooperative_joins;
+pub(crate) mod guards;
 pub(crate) mod workarounds;

@@ -13,6 +13,7 @@ mod apply;
 pub(crate) mod cache;
 pub(crate) mod errors;
 mod history;
+mod json_table;
 pub(crate) mod local_times;
 pub(crate) mod origins;
 pub(crate) mod parameterize;

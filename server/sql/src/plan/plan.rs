@@ -140,7 +140,7 @@ pub(crate) fn calls(plan: &LogicalPlan, volatility: Volatility) -> Result<bool> 
 
 /// Operators that [`ExecutionPlan::reset_state`] can copy while the plan is in use. Others share results with their
 /// copies (scalar subqueries) or do not support reuse (recursive queries).
-const REUSABLE: [&str; 21] = [
+const REUSABLE: [&str; 22] = [
     "TableScan",
     "AggregateExec",
     "BoundedWindowAggExec",
@@ -152,6 +152,7 @@ const REUSABLE: [&str; 21] = [
     "FilterExec",
     "GlobalLimitExec",
     "HashJoinExec",
+    "JsonTableExec",
     "LocalLimitExec",
     "NestedLoopJoinExec",
     "PlaceholderRowExec",

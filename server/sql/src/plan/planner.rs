@@ -20,15 +20,17 @@ use sqlparser::ast::Statement as Ast;
 use super::plan::{Plan, batch_rows, calls, is_reusable};
 use super::resolve::{analyzed, named};
 use super::views::Expansion;
-use super::{apply, errors, local_times, origins, parameterize, views};
+use super::{apply, errors, json_table, local_times, origins, parameterize, views};
 use crate::exec::memory::QueryMemory;
 use crate::mysql::lower::Lowering;
 use crate::mysql::{lower, registry};
 use crate::opaque::Opaque;
 use crate::optimizer::cooperative_joins;
 use crate::optimizer::cooperative_joins::CooperativeJoins;
+use crate::optimizer::guards::{KeepProjectionsAboveFilters, PushDownSafeFilters};
 use crate::optimizer::workarounds::aggregate_constraints::MaskAggregateConstraints;
 use crate::optimizer::workarounds::filter_projection::SplitFilterProjection;
+use crate::optimizer::workarounds::inner_limit::MaskInnerLimits;
 use crate::optimizer::workarounds::merge_order::RestoreMergeOrder;
 use crate::optimizer::workarounds::missing_sort::AddMissingSort;
 use crate::optimizer::workarounds::outer_join_constants::MaskOuterJoinConstants;
@@ -71,6 +73,8 @@ impl Planner {
         optimizer.enable_join_dynamic_filter_pushdown = false;
         optimizer.enable_topk_dynamic_filter_pushdown = false;
         optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+        // This optimization allocates its table for the whole LIMIT in advance, outside the query's memory.
+        optimizer.enable_topk_aggregation = false;
         // This check fails when DataFusion's own logical and physical plans disagree on nullability.
         config.options_mut().execution.skip_physical_aggregate_schema_check = true;
         let parser = &mut config.options_mut().sql_parser;
@@ -84,6 +88,7 @@ impl Planner {
             .with_config(config)
             .with_default_features()
             .with_query_planner(Arc::new(apply::Planning))
+            .with_relation_planners(vec![Arc::new(json_table::PlanColumns)])
             .with_optimizer_rules(logical_rules())
             .with_physical_optimizer_rules(physical_rules());
         let registered = builder.scalar_functions().get_or_insert_default();
@@ -97,6 +102,7 @@ impl Planner {
         });
         registered.extend(own);
         registered.push(Arc::new(group_keys::marker()));
+        registered.push(Arc::new(json_table::marker()));
         let aggregates = builder.aggregate_functions().get_or_insert_default();
         registry::builtin_aggregates(aggregates);
         aggregates.extend(registry::aggregates());
@@ -221,12 +227,14 @@ async fn physical(
     Ok((physical, batch_rows(logical)?))
 }
 
-/// DataFusion's logical optimizer rules, with the simplifier replaced.
+/// DataFusion's logical optimizer rules, with the simplifier and filter pushdown replaced.
 fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules = Optimizer::new().rules;
     for rule in &mut rules {
         if rule.name() == in_list_nulls::REPLACES && is_enabled("in_list_nulls") {
             *rule = Arc::new(in_list_nulls::SimplifyKeepingNulls);
+        } else if rule.name() == PushDownSafeFilters.name() {
+            *rule = Arc::new(PushDownSafeFilters);
         }
     }
     rules
@@ -239,7 +247,13 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     rules.extend(workaround("outer_join_constants", Arc::new(MaskOuterJoinConstants)));
     rules.extend(workaround("rollup_constants", Arc::new(MaskRollupInput)));
     rules.extend(workaround("aggregate_constraints", Arc::new(MaskAggregateConstraints)));
+    rules.extend(workaround("inner_limit", Arc::new(MaskInnerLimits)));
+    rules.push(Arc::new(KeepProjectionsAboveFilters));
     for rule in PhysicalOptimizer::new().rules {
+        // The logical optimizer has placed each filter. This rule would merge those that must run in order.
+        if rule.name().starts_with("FilterPushdown") {
+            continue;
+        }
         if rule.name() == filter_projection::BEFORE {
             rules.extend(workaround("filter_projection", Arc::new(SplitFilterProjection)));
         }
@@ -261,7 +275,7 @@ fn lowered(lowering: &mut Lowering, logical: LogicalPlan) -> datafusion::error::
         .and_then(lower::collations::apply)
         .and_then(|logical| lowering.plan(logical))
         .and_then(lower::shown)
-        .and_then(apply::extract)
+        .and_then(|logical| apply::extract(logical, lowering.time_zone()))
         .and_then(workaround("global_aggregate_filter", global_aggregate_filter::rewrite))
         .and_then(workaround("group_keys", group_keys::rewrite))
         .and_then(workaround("sort_expressions", sort_expressions::rewrite))

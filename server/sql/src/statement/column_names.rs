@@ -11,7 +11,7 @@ use sqlparser::ast::{
 };
 
 use crate::error_messages::closing;
-use crate::mysql::expr;
+use crate::mysql::{expr, json_table};
 use crate::syntax::complexity::COLUMNS_MAX;
 use crate::syntax::dialect::INTERVAL;
 
@@ -122,6 +122,10 @@ fn of_tables(select: &Select, common: &Common) -> Vec<(Option<String>, OutputNam
             let known = own.as_ref().filter(|_| name.0.len() == 1).and_then(|own| common.get(own));
             let known = known.map_or_else(|| vec![None], |known| known.as_ref().clone());
             (alias.as_ref().map(|alias| alias.name.value.to_lowercase()).or(own), renamed(known, alias.as_ref()))
+        }
+        TableFactor::JsonTable { columns, alias, .. } => {
+            let names = json_table::column_names(columns).into_iter().map(|name| Some(name.value.clone())).collect();
+            (alias.as_ref().map(|alias| alias.name.value.to_lowercase()), renamed(names, alias.as_ref()))
         }
         _ => (None, vec![None]),
     };

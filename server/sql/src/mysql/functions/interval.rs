@@ -64,9 +64,9 @@ impl Unit {
         }
     }
 
-    /// Whether the unit's length depends on the calendar month.
-    pub(crate) fn is_of_months(self) -> bool {
-        matches!(self, Self::Months(_) | Self::YearMonth)
+    /// Whether the unit has a part of a day or longer. Adding it to a TIME yields a DATETIME.
+    pub(crate) fn has_days(self) -> bool {
+        self.is_of_days() || matches!(self, Self::Parts([DAY, ..]))
     }
 
     /// Whether the unit has a microsecond part.

@@ -1,6 +1,6 @@
 //! Functions that construct dates and times and extract their fields.
 //!
-//! They do not read the clock, so converting a TIME to a date returns NULL. Arithmetic is in `time_arithmetic` and time
+//! They do not read the clock, so `lower::dates` adds the date to a TIME. Arithmetic is in `time_arithmetic` and time
 //! zones are in `zone`.
 
 use chrono::{Datelike, NaiveDate, Timelike};

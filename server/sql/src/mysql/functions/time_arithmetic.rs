@@ -67,7 +67,7 @@ fn moved_type(args: &[Argument], at: [usize; 3]) -> Type {
         Type::Date if unit.is_some_and(Unit::is_of_days) => Type::Date,
         Type::Date => Type::DateTime(added),
         Type::DateTime(digits) => Type::DateTime(unit_digits(digits).max(added)),
-        Type::Time(digits) if unit.is_some_and(Unit::is_of_months) => Type::DateTime(unit_digits(digits)),
+        Type::Time(digits) if unit.is_some_and(Unit::has_days) => Type::DateTime(unit_digits(digits).max(added)),
         Type::Time(digits) => Type::Time(unit_digits(digits).max(added)),
         _ => Type::Text,
     }
@@ -80,7 +80,7 @@ fn moved(call: &Call<'_>, at: [usize; 3], back: bool) -> Outcome {
     let interval = if back { interval.negated() } else { interval };
     let time = call.value(time)?;
     if let Value::Time(from, _) = time {
-        if unit.is_of_months() {
+        if unit.has_days() {
             return Err(Stop::Null);
         }
         let micros = some(interval.micros().and_then(|micros| micros.checked_add(from.micros())))?;

@@ -11,7 +11,7 @@ use crate::mysql::functions::definition::{Argument, Call, Definition, Outcome, S
 use crate::mysql::functions::interval::{SECOND, micros_of};
 use crate::mysql::functions::returns::{second_digits, unit_digits};
 use crate::mysql::types::Type;
-use crate::mysql::value::{Decimal, Value};
+use crate::mysql::value::{Decimal, Value, datetime_text, parse_instant};
 
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("unix_timestamp_in", "unix_timestamp(time)", (2, 2), unix_timestamp_type, unix_timestamp),
@@ -38,6 +38,22 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
         },
     ),
 ];
+
+/// Applies [`Zone::local_text`] to a string, which may be JSON. Other values are unchanged.
+pub(crate) static LOCAL_TEXT: Definition = Definition::new(
+    "#local_text",
+    "local_text(zone, text)",
+    (2, 2),
+    |args| args[1].data_type,
+    |call| {
+        let value = call.value(1)?;
+        Ok(match (zone(call, 0)?.local_text(call.text(1)?.trim_matches('"')), value) {
+            (None, _) => value.clone().into_owned(),
+            (Some(local), Value::Json(_)) => Value::Json(format!("\"{local}\"").into()),
+            (Some(local), _) => Value::text(local),
+        })
+    },
+);
 
 /// The largest Unix timestamp that MySQL 8.4 converts (in January 3001).
 const SECONDS_MAX: i64 = 32_536_771_199;
@@ -71,6 +87,12 @@ impl Zone {
             Self::Named(zone) => zone.offset_from_utc_datetime(&utc).fix().local_minus_utc().into(),
         };
         utc.checked_add_signed(Duration::seconds(ahead))
+    }
+
+    /// Converts a text that has a UTC offset to local time.
+    pub(crate) fn local_text(self, text: &str) -> Option<String> {
+        let (utc, digits) = parse_instant(text)?;
+        Some(datetime_text(self.local(utc)?, digits))
     }
 
     /// Converts local time to UTC. An ambiguous time maps to its first occurrence, and a time in a daylight saving gap
@@ -138,7 +160,9 @@ fn unix_timestamp_type(args: &[Argument]) -> Type {
 
 /// Returns 0 outside MySQL's timestamp range.
 fn unix_timestamp(call: &Call<'_>) -> Outcome {
-    let (zone, (time, _)) = (zone(call, 0)?, call.datetime(1)?);
+    let (time, _) = call.datetime(1)?;
+    let has_offset = call.any(1).is_textual() && parse_instant(call.text(1)?.trim_matches('"')).is_some();
+    let zone = if has_offset { Zone::Fixed(0) } else { zone(call, 0)? };
     let micros = some(zone.utc(time))?.and_utc().timestamp_micros();
     let micros = if (0..=SECONDS_MAX * SECOND + SECOND - 1).contains(&micros) { micros } else { 0 };
     Ok(match call.returns {

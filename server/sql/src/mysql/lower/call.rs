@@ -12,7 +12,6 @@ use super::hexadecimal::{self, is_number_of};
 use super::json::{holds_json, is_value, json_condition};
 use super::types::{literal, null_of, type_of};
 use crate::mysql::arithmetic::Arithmetic;
-use crate::mysql::columns;
 use crate::mysql::comparison::{GREATEST, LEAST};
 use crate::mysql::conversion::{
     BIT_NOT, BITS, BYTES, CHARACTERS, DECIMAL, FINITE, FLOAT, JSON, NEGATE, SIGNED, TEMPORAL, UNSIGNED, YEAR,
@@ -24,6 +23,7 @@ use crate::mysql::operator::{Binary, Operator, Target, rounded_up};
 use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
 use crate::mysql::value::{Clock, Value};
+use crate::mysql::{columns, non_finite};
 
 /// Functions that interpret a number as a time of day, including its fractional seconds.
 const CLOCKS: [&str; 6] = ["extract", "hour", "microsecond", "minute", "second", "time_to_sec"];
@@ -32,7 +32,8 @@ const CLOCKS: [&str; 6] = ["extract", "hour", "microsecond", "minute", "second",
 fn is_calculated(name: &str, at: usize) -> bool {
     // These functions display as many fractional digits as their argument does.
     let is_shown = matches!(name, "sec_to_time" | "from_unixtime_in");
-    CLOCKS.contains(&name) || (is_number_of(name, at) && !is_shown)
+    let compares = matches!(name, "field" | "interval_of");
+    compares || CLOCKS.contains(&name) || (is_number_of(name, at) && !is_shown)
 }
 
 impl Lowering {
@@ -70,7 +71,7 @@ impl Lowering {
         };
         let conditions = |args: Vec<Expr>| args.into_iter().map(|arg| truth(arg, schema)).collect::<Result<Vec<_>>>();
         match operator {
-            Operator::Chain => chain(args, schema),
+            Operator::Chain => chain(self, args, schema),
             Operator::Truth => truth(args.remove(0), schema),
             Operator::And => Ok(balanced(conditions(args)?, Native::And)),
             Operator::Or => Ok(balanced(conditions(args)?, Native::Or)),
@@ -121,6 +122,10 @@ impl Lowering {
                 Evaluated::call(function, returns, typed)
             }
             Operator::Cast => cast(args, schema),
+            // AVG also counts these values.
+            Operator::Summand if known[0].data_type == Type::Double => {
+                Ok(non_finite::skipped_by("sum", args.remove(0)))
+            }
             Operator::Summand | Operator::Double | Operator::Text => convert(args.remove(0), returns, schema),
             Operator::Total => match returns {
                 Type::Double => Evaluated::call(&FINITE, returns, args),
@@ -180,7 +185,7 @@ impl Lowering {
     }
 
     /// The statement's start time as a literal, in the form and precision that `args` specify.
-    fn now(&mut self, args: &[Argument]) -> Result<Expr> {
+    pub(super) fn now(&mut self, args: &[Argument]) -> Result<Expr> {
         const DIGITS_MAX: i64 = 6;
         self.asked_for_now = true;
         let digits = args.get(1).and_then(Argument::constant_int).unwrap_or(0);
@@ -216,7 +221,7 @@ impl Lowering {
 const COMPARISONS_MAX: usize = 4;
 
 /// Lowers a left-associative operator chain. Consecutive arithmetic operators become one function call.
-fn chain(mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
+fn chain(lowering: &Lowering, mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
     let ops = literal_value(&args.remove(0))?.and_then(|ops| ops.to_text().map(|ops| ops.into_owned()));
     let ops: Vec<Binary> = ops.unwrap_or_default().chars().map(Binary::of_sign).collect();
     let mut args = args.into_iter();
@@ -230,7 +235,8 @@ fn chain(mut args: Vec<Expr>, schema: &DFSchemaRef) -> Result<Expr> {
             if !steps.is_empty() {
                 left = Arithmetic::call(left, std::mem::take(&mut steps), std::mem::take(&mut rest))?;
             }
-            left = compare(left, op, right, schema)?;
+            let operands = lowering.equally_rounded((left, schema), (right, schema))?;
+            left = compare(operands.0, op, operands.1, schema)?;
             left_type = Type::Bool;
             continue;
         }

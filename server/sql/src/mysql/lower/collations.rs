@@ -12,8 +12,9 @@ use datafusion::common::{Column, DFSchema, Result, ScalarValue, internal_err, no
 use datafusion::functions_aggregate::first_last::first_value;
 use datafusion::logical_expr::expr::{AggregateFunction, InSubquery};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{Aggregate, Distinct, Expr, ExprSchemable, LogicalPlan, Projection, ScalarUDF, lit};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Projection, ScalarUDF, lit};
 
+use super::groups;
 use super::instants::text_of;
 use crate::mysql::functions::all;
 use crate::mysql::functions::collation::{COLLATE, Collation, EXTREME, FOLDED, KEY};
@@ -67,42 +68,16 @@ fn in_node(plan: LogicalPlan) -> Result<LogicalPlan> {
         let rewritten = expr.transform_up(|part| in_expr(part, &schema).map(Transformed::yes))?;
         Ok(Transformed::yes(name.restore(rewritten.data)))
     })?;
-    let regrouped = match &plan.data {
-        LogicalPlan::Aggregate(own) => grouped(&own.input, &own.group_expr, &own.aggr_expr, &own.schema)?,
-        LogicalPlan::Distinct(Distinct::All(input)) => {
-            let columns: Vec<Expr> = schema.columns().into_iter().map(Expr::Column).collect();
-            grouped(input, &columns, &[], &schema)?
-        }
-        _ => None,
-    };
-    let mut plan = regrouped.unwrap_or(plan.data);
+    let mut plan = groups::by_keys(plan.data, key_of)?;
     if let LogicalPlan::Sort(sort) = &mut plan {
         use_keys(sort.expr.iter_mut().map(|sort| &mut sort.expr), &schema)?;
     }
     Ok(plan)
 }
 
-/// Groups by the keys of collated strings, and shows the first string of each group. The result has the columns of
-/// `shape`. Returns `None` if no group key is collated.
-fn grouped(input: &Arc<LogicalPlan>, keys: &[Expr], calls: &[Expr], shape: &DFSchema) -> Result<Option<LogicalPlan>> {
-    let (mut new_keys, mut calls) = (keys.to_vec(), calls.to_vec());
-    let mut results: Vec<Expr> = shape.columns().into_iter().map(Expr::Column).collect();
-    for (at, expr) in new_keys.iter_mut().enumerate() {
-        let Some(collation) = shared(std::slice::from_ref(expr), input.schema())? else { continue };
-        let (qualifier, name) = expr.qualified_name();
-        let (value, first) = (expr.clone().unalias(), format!("#first_{at}"));
-        calls.push(first_value(value.clone(), Vec::new()).alias(&first));
-        *expr = under(&KEY, &collation, value).alias(format!("#key_{at}"));
-        let column = Expr::Column(Column::new(qualifier.clone(), &name));
-        if let Some(result) = results.iter_mut().find(|result| **result == column) {
-            *result = Expr::Column(Column::from_name(first)).alias_qualified(qualifier, name);
-        }
-    }
-    if new_keys == keys {
-        return Ok(None);
-    }
-    let groups = LogicalPlan::Aggregate(Aggregate::try_new(Arc::clone(input), new_keys, calls)?);
-    Ok(Some(LogicalPlan::Projection(Projection::try_new(results, Arc::new(groups))?)))
+/// The key of a collated string.
+fn key_of(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
+    Ok(shared(std::slice::from_ref(expr), schema)?.map(|collation| under(&KEY, &collation, expr.clone().unalias())))
 }
 
 fn in_expr(expr: Expr, schema: &DFSchema) -> Result<Expr> {
@@ -191,8 +166,8 @@ fn in_call(callee: Callee, mut args: Vec<Expr>, schema: &DFSchema) -> Result<Exp
 /// Replaces each collated expression with its key.
 fn use_keys<'a>(exprs: impl Iterator<Item = &'a mut Expr>, schema: &DFSchema) -> Result<()> {
     for expr in exprs {
-        if let Some(collation) = shared(std::slice::from_ref(expr), schema)? {
-            *expr = under(&KEY, &collation, expr.clone().unalias());
+        if let Some(key) = key_of(expr, schema)? {
+            *expr = key;
         }
     }
     Ok(())

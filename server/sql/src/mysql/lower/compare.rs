@@ -7,10 +7,10 @@ use datafusion::common::{Column, DFSchema, DFSchemaRef, Result, ScalarValue, pla
 use datafusion::logical_expr::expr::{Case, InList, InSubquery, Placeholder};
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator as Native, Projection, Subquery, binary_expr};
 
-use super::convert::{convert, literal_value, plain};
-use super::instants;
+use super::convert::{convert, literal_value};
 use super::json::json_condition;
 use super::types::{literal, null_of, type_of};
+use super::{Lowering, instants};
 use crate::mysql::columns;
 use crate::mysql::comparison::{
     EQUAL, Form, GREATER, GREATER_OR_EQUAL, JSON_KEY, JSON_SCALAR, LESS, LESS_OR_EQUAL, MOMENT, NOT_EQUAL, NUMERIC_KEY,
@@ -26,9 +26,13 @@ use crate::optimizer::workarounds::is_enabled;
 /// Lowers `left op right`. A constant operand is moved to the right, because DataFusion treats `2 = v` and `v = 2` as
 /// contradictory.
 pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
+    if op == Binary::When {
+        let left = without_json(left, type_of(&right, schema)?, schema)?;
+        let right = without_json(right, type_of(&left, schema)?, schema)?;
+        return compare(left, Binary::Equal, right, schema);
+    }
     let is_turned = is_enabled("constant_order") && left.column_refs().is_empty() && !right.column_refs().is_empty();
     let (left, op, right) = if is_turned { (right, op.swapped(), left) } else { (left, op, right) };
-    let (left, right) = (plain(left, schema)?, plain(right, schema)?);
     let (left, right) = known(left, right, schema)?;
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
     // A placeholder takes the type of the other operand.
@@ -67,6 +71,16 @@ pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) ->
     }
 }
 
+/// Converts JSON for BETWEEN and a simple CASE. It is a number beside a number, and otherwise its text, with any quotes.
+fn without_json(expr: Expr, beside: Type, schema: &DFSchema) -> Result<Expr> {
+    match type_of(&expr, schema)? {
+        Type::Json if is_number(beside) => convert(expr, Type::Double, schema),
+        Type::Json if beside.is_temporal() => side(expr, Type::Text, schema),
+        Type::Json => convert(expr, Type::Text, schema),
+        _ => Ok(expr),
+    }
+}
+
 /// Lowers `left <=> right`. Between columns it becomes two equalities of non-null values, because DataFusion confuses
 /// `=` with `IS NOT DISTINCT FROM` when it merges joins.
 fn same(left: Expr, right: Expr, common: Type) -> Result<Expr> {
@@ -101,7 +115,9 @@ pub(super) fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
     let are_doubles = are_doubles && !is_of(Type::is_temporal);
     let coerced = |(expr, own): (Expr, &Type)| match *own {
         own if are_doubles && (own.is_textual() || is_number(own)) => convert(expr, Type::Double, schema),
-        Type::Json if is_of(|one| one != Type::Json) => side(expr, Type::Text, schema),
+        Type::Json => {
+            without_json(expr, types.iter().copied().find(|one| one.is_temporal()).unwrap_or(Type::Text), schema)
+        }
         // NULL and placeholders stay untyped.
         _ => Ok(expr),
     };
@@ -110,7 +126,6 @@ pub(super) fn alike(exprs: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
 
 /// Converts both sides of an equality separately, for use as join keys.
 pub(super) fn comparable(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
-    let (left, right) = (plain(left, schema)?, plain(right, schema)?);
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
     Ok(match form(type_left, type_right) {
         Form::Typed(common) => (side(left, common, schema)?, side(right, common, schema)?),
@@ -285,10 +300,18 @@ pub(super) fn balanced(exprs: Vec<Expr>, op: Native) -> Expr {
 }
 
 /// Lowers `value [NOT] IN (SELECT …)`.
-pub(super) fn in_subquery(value: Expr, subquery: Subquery, negated: bool, schema: &DFSchemaRef) -> Result<Expr> {
+pub(super) fn in_subquery(
+    lowering: &mut Lowering,
+    value: Expr,
+    subquery: Subquery,
+    negated: bool,
+    schema: &DFSchemaRef,
+) -> Result<Expr> {
     let inner = Arc::clone(subquery.subquery.schema());
     let (qualifier, field) = inner.qualified_field(0);
-    let (value, column) = (plain(value, schema)?, plain(Expr::Column(Column::from((qualifier, field))), &inner)?);
+    let column = lowering.beside(Expr::Column(Column::from((qualifier, field))), type_of(&value, schema)?, &inner)?;
+    let value = lowering.beside(value, field.data_type().into(), schema)?;
+    let (value, column) = lowering.equally_rounded((value, schema), (column, &inner))?;
     let are_instants = instants::is_instant(&value, schema)? && instants::is_instant(&column, &inner)?;
     let comparable = if are_instants { instants::utc } else { instants::local };
     let (value, column) = (comparable(value, schema)?, comparable(column, &inner)?);

@@ -20,7 +20,6 @@ use datafusion::logical_expr::{
 use super::convert::convert;
 use super::types::{literal, type_of};
 use super::{Lowering, UTC};
-use crate::mysql::columns;
 use crate::mysql::evaluation::{folded, invoked};
 use crate::mysql::functions::all;
 use crate::mysql::functions::definition::{Definition, some};
@@ -32,6 +31,7 @@ use crate::mysql::operator::{Binary, Operator};
 use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::{COLUMN_DIGITS, Type};
 use crate::mysql::value::Value;
+use crate::mysql::{columns, non_finite};
 
 /// Formats an instant as text with a UTC offset, so that the query result does not convert it to local time. Returns
 /// any other value unchanged.
@@ -115,7 +115,7 @@ fn shift(utc: Expr, zone: &str, schema: &DFSchema) -> Result<Expr> {
     call_by_name("to_session_zone", type_of(&utc, schema)?, vec![lit(zone), utc])
 }
 
-fn call_by_name(name: &str, returns: Type, args: Vec<Expr>) -> Result<Expr> {
+pub(super) fn call_by_name(name: &str, returns: Type, args: Vec<Expr>) -> Result<Expr> {
     match all::find(name) {
         Some(function) => Evaluated::call(function, returns, args),
         None => internal_err!("function {name} is not registered"),
@@ -143,7 +143,12 @@ impl Lowering {
     }
 
     /// Prepares the arguments of an aggregate or window function.
-    pub(super) fn aggregated(&self, name: &str, args: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
+    pub(super) fn aggregated(&self, name: &str, mut args: Vec<Expr>, schema: &DFSchema) -> Result<Vec<Expr>> {
+        if let Some(value) = args.first_mut()
+            && value.get_type(schema)? == DataType::Float64
+        {
+            *value = non_finite::skipped_by(name, std::mem::take(value));
+        }
         let argument = |arg| match name {
             "count" | "grouping" => Ok(arg),
             "min" | "max" | "first_value" | "last_value" | "nth_value" | "lag" | "lead" => Ok(arg),
@@ -199,6 +204,7 @@ impl Lowering {
     ) -> Result<Expr> {
         let times = self.time_operands(callee, &args);
         self.apply_offsets(callee, &mut args, &times, schema)?;
+        self.convert_dates(callee, &mut args, &times, schema)?;
         if self.named_zone.is_none() {
             return self.call(callee, args, hexadecimals, schema);
         }
@@ -251,7 +257,7 @@ impl Lowering {
         positions
     }
 
-    /// Converts literals such as `'2026-10-25 02:00:00+01:00'` where a time is expected. Parsing would drop the offset.
+    /// Converts literals such as `'2026-10-25 02:00:00+01:00'` to instants where a time is expected.
     fn apply_offsets(&self, callee: Callee, args: &mut [Expr], times: &[usize], schema: &DFSchema) -> Result<()> {
         let positions = match callee {
             Callee::Function(function) if matches!(function.name, "date_add" | "date_sub") => &[0],

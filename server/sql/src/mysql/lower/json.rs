@@ -1,4 +1,4 @@
-//! Lowers boolean arguments of JSON functions: predicates become `true` or `false`, BOOLEAN columns become numbers.
+//! Lowers JSON values that are used as keys, and the conditions that are put into JSON.
 
 use datafusion::common::{DFSchema, ExprSchema, Result, ScalarValue};
 use datafusion::logical_expr::Expr;
@@ -6,10 +6,23 @@ use datafusion::logical_expr::expr::Case;
 
 use super::convert::literal_value;
 use super::types::{literal, type_of};
+use crate::mysql::functions::json::sort_key::SORT_KEY;
+use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
 
 /// Field metadata key that marks a table's BOOLEAN column.
 pub(crate) const BOOLEAN_COLUMN: &str = "unum.boolean";
+
+/// The key by which a JSON value is sorted and grouped. `None` for other types.
+pub(super) fn key_of(expr: &Expr, schema: &DFSchema) -> Result<Option<Expr>> {
+    let is_json = type_of(expr, schema)? == Type::Json;
+    is_json.then(|| Evaluated::call(&SORT_KEY, Type::Bytes, vec![expr.clone().unalias()])).transpose()
+}
+
+/// Replaces a JSON value with its key.
+pub(super) fn keyed(expr: Expr, schema: &DFSchema) -> Result<Expr> {
+    Ok(key_of(&expr, schema)?.unwrap_or(expr))
+}
 
 /// Whether a function puts its arguments into a JSON document.
 pub(super) fn holds_json(name: &str) -> bool {

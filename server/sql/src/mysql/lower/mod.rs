@@ -7,9 +7,12 @@ mod call;
 pub(crate) mod collations;
 mod compare;
 mod convert;
+mod dates;
+mod groups;
 mod hexadecimal;
 mod instants;
 mod json;
+mod quotients;
 mod types;
 mod window;
 
@@ -29,9 +32,11 @@ use datafusion::logical_expr::{
 };
 pub(crate) use instants::KEEP_INSTANT;
 pub(crate) use json::BOOLEAN_COLUMN;
+use types::type_of;
 
 use super::conversion::DISPLAYED_FLOAT;
 use super::functions::zone::Zone;
+use super::json_extremes;
 use super::logical_functions::Planned;
 use super::scalar_udf::Evaluated;
 use super::types::Type;
@@ -54,6 +59,10 @@ pub(crate) struct Lowering {
     literals: HashMap<String, ScalarValue>,
     /// The schemas of the enclosing queries, outermost first.
     outer: Vec<DFSchemaRef>,
+    /// Whether an operator has dropped the hidden digits of a column so far.
+    has_rounded_quotients: bool,
+    /// Whether a condition above the current node compares a quotient of its input.
+    are_quotients_compared: bool,
 }
 
 impl Lowering {
@@ -70,6 +79,8 @@ impl Lowering {
             asked_for_now: false,
             literals: HashMap::new(),
             outer: Vec::new(),
+            has_rounded_quotients: false,
+            are_quotients_compared: false,
         }
     }
 
@@ -78,11 +89,26 @@ impl Lowering {
         Self { literals, ..self }
     }
 
+    pub(crate) fn time_zone(&self) -> Zone {
+        Zone::parse(&self.zone).unwrap_or(Zone::Fixed(0))
+    }
+
     /// Lowers a plan and its inputs to DataFusion's operators.
     pub(crate) fn plan(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        let plan = plan.map_children(|child| self.plan(child).map(Transformed::yes))?.data;
+        let planned = Arc::clone(plan.schema());
+        let above = self.are_quotients_compared;
+        self.are_quotients_compared |= quotients::are_compared_by(&plan);
+        let plan = quotients::filter_first(plan)?.map_children(|child| self.plan(child).map(Transformed::yes))?.data;
+        self.are_quotients_compared = above;
+        let plan = self.node(plan)?;
+        self.has_rounded_quotients |= quotients::were_rounded(&planned, plan.schema());
+        Ok(plan)
+    }
+
+    /// Lowers a node whose inputs are lowered.
+    fn node(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
         let plan = match plan {
-            LogicalPlan::Union(union) => return merged_union(union),
+            LogicalPlan::Union(union) => return merged_union(union, self.are_quotients_compared),
             LogicalPlan::RecursiveQuery(recursive) => return typed_recursion(recursive),
             // The work table of a recursive query already has local times.
             LogicalPlan::TableScan(ref scan) if scan.source.table_type() == TableType::Temporary => return Ok(plan),
@@ -121,10 +147,13 @@ impl Lowering {
                 let pairs = std::mem::take(&mut join.on).into_iter();
                 // EXCEPT and INTERSECT convert both inputs to common column types.
                 if join.null_equality == NullEquality::NullEqualsNull {
-                    join.on = pairs.collect();
                     let types = common_types(&[&join.left, &join.right]);
                     join.left = typed(join.left, &types)?;
                     join.right = typed(join.right, &types)?;
+                    let keys = |(left, right)| {
+                        Ok((json::keyed(left, join.left.schema())?, json::keyed(right, join.right.schema())?))
+                    };
+                    join.on = pairs.map(keys).collect::<Result<_>>()?;
                 } else {
                     join.on = pairs.map(|(left, right)| comparable(left, right, &schema)).collect::<Result<_>>()?;
                 }
@@ -134,9 +163,15 @@ impl Lowering {
                 let types = common_types(&[&input]);
                 LogicalPlan::Distinct(Distinct::All(typed(input, &types)?))
             }
+            LogicalPlan::Sort(mut sort) => {
+                for key in &mut sort.expr {
+                    key.expr = json::keyed(std::mem::take(&mut key.expr), &schema)?;
+                }
+                LogicalPlan::Sort(sort)
+            }
             other => other,
         };
-        plan.recompute_schema()
+        groups::by_keys(plan.recompute_schema()?, json::key_of)
     }
 
     /// Converts the timestamp columns of a scan to the session's time zone.
@@ -199,7 +234,7 @@ impl Lowering {
                     None => self.native_call(func, args, schema),
                 }
             }
-            Expr::AggregateFunction(AggregateFunction { func, mut params }) => {
+            Expr::AggregateFunction(AggregateFunction { mut func, mut params }) => {
                 params.args = match params.distinct || json::holds_json(func.name()) {
                     true => self.keys(params.args, schema)?,
                     false => self.all(params.args, schema)?,
@@ -209,9 +244,15 @@ impl Lowering {
                     let args = params.args.into_iter();
                     params.args = args.map(|arg| json::json_condition(arg, schema)).collect::<Result<_>>()?;
                 }
+                if let [value] = params.args.as_mut_slice() {
+                    if params.distinct && func.name() == "count" {
+                        *value = json::keyed(std::mem::take(value), schema)?;
+                    }
+                    func = json_extremes::find(func.name(), type_of(value, schema)?).unwrap_or(func);
+                }
                 params.filter = params.filter.map(|filter| self.expr(*filter, schema).map(Box::new)).transpose()?;
                 for sort in &mut params.order_by {
-                    sort.expr = self.expr(sort.expr.clone(), schema)?;
+                    sort.expr = json::keyed(self.expr(sort.expr.clone(), schema)?, schema)?;
                 }
                 Ok(Expr::AggregateFunction(AggregateFunction { func, params }))
             }
@@ -224,7 +265,7 @@ impl Lowering {
             Expr::InSubquery(InSubquery { expr, subquery, negated }) => {
                 let value = self.expr(*expr, schema)?;
                 let subquery = self.subquery(subquery, schema)?;
-                compare::in_subquery(value, subquery, negated, schema)
+                compare::in_subquery(self, value, subquery, negated, schema)
             }
             Expr::OuterReferenceColumn(field, column) => {
                 let known = self.outer.iter().rev().find_map(|schema| schema.field_from_column(&column).ok());
@@ -298,8 +339,13 @@ fn common_types(plans: &[&Arc<LogicalPlan>]) -> Vec<DataType> {
 }
 
 /// Converts all inputs of a union to common column types.
-fn merged_union(union: Union) -> Result<LogicalPlan> {
-    let types = common_types(&union.inputs.iter().collect::<Vec<_>>());
+fn merged_union(union: Union, keeps_digits: bool) -> Result<LogicalPlan> {
+    let mut types = common_types(&union.inputs.iter().collect::<Vec<_>>());
+    // MySQL rounds the quotients of a union, but only after it has applied the outer query's conditions.
+    for (at, common) in types.iter_mut().enumerate().filter(|(_, common)| keeps_digits && common.is_decimal()) {
+        *common =
+            Type::merged_all(union.inputs.iter().map(|input| input.schema().field(at).data_type().into())).arrow();
+    }
     let inputs = union.inputs.into_iter().map(|input| typed(input, &types)).collect::<Result<Vec<_>>>()?;
     // Rebuild the node, because DataFusion would otherwise keep the old column types.
     Union::try_new(inputs).map(LogicalPlan::Union)

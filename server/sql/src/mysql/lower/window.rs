@@ -8,12 +8,12 @@ use datafusion::logical_expr::{Expr, ExprSchemable, WindowFrame, WindowFrameBoun
 
 use super::convert::{convert, plain};
 use super::types::type_of;
-use super::{Lowering, instants};
+use super::{Lowering, instants, json};
 use crate::mysql::functions::all;
 use crate::mysql::functions::interval::DAY;
 use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::{COLUMN_DIGITS, Type};
-use crate::mysql::window_aggregates;
+use crate::mysql::{json_extremes, window_aggregates};
 
 impl Lowering {
     pub(super) fn window(&mut self, window: WindowFunction, schema: &DFSchemaRef) -> Result<Expr> {
@@ -28,7 +28,9 @@ impl Lowering {
             }
         }
         if let ([value], false) = (params.args.as_slice(), params.distinct)
-            && let Some(own) = window_aggregates::find(fun.name(), type_of(value, schema)?)
+            && let argument = type_of(value, schema)?
+            && let Some(own) =
+                window_aggregates::find(fun.name(), argument).or(json_extremes::find(fun.name(), argument))
         {
             fun = WindowFunctionDefinition::AggregateUDF(own);
         }
@@ -49,6 +51,7 @@ impl Lowering {
 /// The conversion must not depend on the frame or the clause, because window calls that DataFusion has grouped by equal
 /// keys must still have equal keys afterwards.
 fn range_key(key: Expr, schema: &DFSchema) -> Result<Expr> {
+    let key = json::keyed(key, schema)?;
     match (type_of(&key, schema)?, all::find("hex")) {
         (Type::Date | Type::DateTime(_), _) => {
             convert(instants::utc(key, schema)?, Type::DateTime(COLUMN_DIGITS), schema)

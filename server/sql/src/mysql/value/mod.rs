@@ -15,8 +15,8 @@ pub(crate) use decimal::{DIGITS_MAX, DIVISION_DIGITS, Decimal, HIDDEN_MAX, SCALE
 pub(crate) use number::Number;
 pub(crate) use numeric_text::{leading_integer, leading_number};
 pub(crate) use temporal::{
-    Clock, TIME_MICROS_MAX, date_number, has_clock, is_timestamp, parse_datetime, parse_number as datetime_of_number,
-    parse_time, time_of_number, time_text,
+    Clock, TIME_MICROS_MAX, date_number, has_clock, is_timestamp, parse_datetime, parse_instant,
+    parse_number as datetime_of_number, parse_time, time_of_number, time_text,
 };
 pub(crate) use unum_common::text::{date_text, datetime_text, double_text};
 
@@ -238,7 +238,7 @@ impl<'a> Value<'a> {
             Self::Text(text) => parse_datetime(text),
             Self::Json(_) => self.unwrapped()?.to_datetime(),
             Self::Bytes(bytes) => parse_datetime(std::str::from_utf8(bytes).ok()?),
-            // A TIME has no date, and the current date is not available here.
+            // A TIME has no date, so `lower::dates` adds the current one beforehand.
             Self::Time(..) => None,
             Self::Int(_) | Self::UInt(_) | Self::Decimal(_) | Self::Double(_) => datetime_of_number(self.to_decimal()?),
         }

@@ -9,6 +9,9 @@ use super::Decimal;
 const DIGITS_MAX: u8 = 6;
 const SECOND: i64 = 1_000_000;
 
+/// The largest UTC offset.
+const OFFSET_S_MAX: i64 = 14 * 3_600;
+
 /// The longest TIME: 838:59:59.
 pub(crate) const TIME_MICROS_MAX: i64 = (838 * 3_600 + 59 * 60 + 59) * SECOND;
 
@@ -117,6 +120,26 @@ impl<'a> Reader<'a> {
         Some(number)
     }
 
+    /// Reads a UTC offset such as `Z`, `+02:00`, `+0200` or `+02`, in seconds east of UTC.
+    fn offset_s(&self) -> Option<i64> {
+        let text = self.0.trim();
+        if ["Z", "z", "UTC"].contains(&text) {
+            return Some(0);
+        }
+        let mut rest = Reader(text.strip_prefix(['+', '-'])?);
+        let digits = rest.digits();
+        let (hours, minutes) = match digits.len() {
+            2 if rest.0.starts_with(':') => (digits, rest.part()?),
+            2 => (digits, 0),
+            4 => (&digits[..2], digits[2..].parse().ok()?),
+            _ => return None,
+        };
+        let seconds = hours.parse::<i64>().ok()? * 3_600 + i64::from(minutes) * 60;
+        // A zone's name may follow, as in `+0200 CEST` or `+02:00[Europe/Berlin]`.
+        let is_complete = rest.0.is_empty() || rest.0.starts_with([' ', '[']);
+        (is_complete && minutes < 60).then_some(if text.starts_with('-') { -seconds } else { seconds })
+    }
+
     /// Consumes a fraction such as `.5`. Returns it rounded to microseconds, and its precision.
     fn fraction(&mut self) -> (i64, u8) {
         let Some(inner) = self.0.strip_prefix('.') else { return (0, 0) };
@@ -133,15 +156,24 @@ fn later(time: NaiveDateTime, micros: i64) -> Option<NaiveDateTime> {
 }
 
 /// Parses a leading DATETIME, and returns it with its fractional-second precision. Any punctuation can separate the
-/// fields: `2024-3-1`, `2024/03/01 12:00`, `2024-03-01T12:00:00.5`, `20240301120000` and `240301` are all valid.
+/// fields: `2024-3-1`, `2024/03/01 12:00`, `2024-03-01T12:00:00.5`, `20240301120000` and `240301` are all valid. A
+/// time with a UTC offset is returned in UTC.
 pub(crate) fn parse_datetime(text: &str) -> Option<(NaiveDateTime, u8)> {
     let mut reader = Reader(text.trim_start());
     let first = reader.digits();
     match first.len() {
         0 => None,
-        1..=4 => separated(first, reader),
+        1..=4 => separated(first, reader).map(|(time, digits, _)| (time, digits)),
         _ => packed(first, reader),
     }
+}
+
+/// Like [`parse_datetime`], but only for a text that has a UTC offset.
+pub(crate) fn parse_instant(text: &str) -> Option<(NaiveDateTime, u8)> {
+    let mut reader = Reader(text.trim_start());
+    let year = Some(reader.digits()).filter(|digits| digits.len() <= 4)?;
+    let (time, digits, has_offset) = separated(year, reader)?;
+    has_offset.then_some((time, digits))
 }
 
 fn year(digits: &str) -> Option<i32> {
@@ -185,19 +217,24 @@ fn packed(run: &str, mut rest: Reader<'_>) -> Option<(NaiveDateTime, u8)> {
     Some((later(time, micros)?, digits))
 }
 
-fn separated(year_text: &str, mut rest: Reader<'_>) -> Option<(NaiveDateTime, u8)> {
+/// Also returns whether the text has a UTC offset.
+fn separated(year_text: &str, mut rest: Reader<'_>) -> Option<(NaiveDateTime, u8, bool)> {
     let date = NaiveDate::from_ymd_opt(year(year_text)?, rest.part()?, rest.part()?)?;
     let behind_date = |c: char| matches!(c, ' ' | 'T' | 't') || c.is_ascii_punctuation();
     let mut clock = Reader(rest.0.trim_start_matches(behind_date));
     let hour = if clock.0.len() < rest.0.len() { clock.digits() } else { "" };
     if hour.is_empty() {
-        return Some((date.and_hms_opt(0, 0, 0)?, 0));
+        return Some((date.and_hms_opt(0, 0, 0)?, 0, false));
     }
     // A period starts a fraction only after the seconds. Elsewhere it is an ordinary separator.
     let (minute, second) = (clock.part(), clock.part());
     let time = date.and_hms_opt(hour.parse().ok()?, minute.unwrap_or(0), second.unwrap_or(0))?;
     let (micros, digits) = if second.is_some() { clock.fraction() } else { (0, 0) };
-    Some((later(time, micros)?, digits))
+    let offset_s = clock.offset_s();
+    if offset_s.is_some_and(|seconds| seconds.abs() > OFFSET_S_MAX) {
+        return None;
+    }
+    Some((later(time, micros - offset_s.unwrap_or(0) * SECOND)?, digits, offset_s.is_some()))
 }
 
 /// Parses a number such as 20240301 or 240301120000 as a DATETIME. If it includes a time, its fractional part gives the

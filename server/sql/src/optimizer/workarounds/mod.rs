@@ -8,6 +8,7 @@ pub(crate) mod filter_projection;
 pub(crate) mod global_aggregate_filter;
 pub(crate) mod group_keys;
 pub(crate) mod in_list_nulls;
+pub(crate) mod inner_limit;
 pub(crate) mod merge_order;
 pub(crate) mod missing_sort;
 pub(crate) mod outer_join_constants;

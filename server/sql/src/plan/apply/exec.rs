@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use datafusion::arrow::array::{ArrayRef, BinaryBuilder, RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, ScalarValue, exec_err, internal_err};
@@ -18,6 +18,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, execute_stream};
 use futures::{StreamExt, TryStreamExt};
 
+use super::deferred::{self, Failure};
 use super::node::Kind;
 use super::slots::Slots;
 
@@ -139,6 +140,7 @@ enum Answer {
     Value(ScalarValue),
     /// The result set for IN, and whether it contains NULL.
     Set(HashSet<ScalarValue>, bool),
+    Failed(Failure),
 }
 
 /// Cached subquery results, keyed by outer values.
@@ -152,24 +154,29 @@ struct SubqueryRunner {
 }
 
 impl SubqueryRunner {
-    /// Appends one result column per subquery to `batch`.
+    /// Appends the result and the error of each subquery to `batch`.
     async fn answer(&mut self, batch: &RecordBatch) -> Result<RecordBatch> {
         let mut columns: Vec<ArrayRef> = batch.columns().to_vec();
         for at in 0..self.subqueries.len() {
-            let field = self.schema.field(batch.num_columns() + at).data_type().clone();
-            let wanted = match &self.subqueries[at].0.value {
-                Some(value) => Some(value.evaluate(batch)?.into_array(batch.num_rows())?),
-                None => None,
-            };
+            let field = self.schema.field(columns.len()).data_type().clone();
+            let wanted = self.subqueries[at].0.value.as_deref().map(|value| operands(value, batch)).transpose()?;
+            let mut wanted = wanted.unwrap_or_default().into_iter();
+            let null = ScalarValue::try_from(&field)?;
             let mut answers = Vec::with_capacity(batch.num_rows());
+            let mut errors = BinaryBuilder::new();
             for row in 0..batch.num_rows() {
-                let wanted = wanted.as_ref().map(|wanted| ScalarValue::try_from_array(wanted, row)).transpose()?;
-                answers.push(self.of_row(at, batch, row, wanted).await?);
+                let answer = match wanted.next().transpose() {
+                    Ok(wanted) => self.of_row(at, batch, row, wanted).await?,
+                    Err(error) => Err(error),
+                };
+                errors.append_option(answer.as_ref().err());
+                answers.push(answer.unwrap_or_else(|_| null.clone()));
             }
             columns.push(match answers.is_empty() {
                 true => datafusion::arrow::array::new_empty_array(&field),
                 false => ScalarValue::iter_to_array(answers)?,
             });
+            columns.push(Arc::new(errors.finish()));
         }
         let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
         Ok(RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?)
@@ -181,7 +188,7 @@ impl SubqueryRunner {
         batch: &RecordBatch,
         row: usize,
         wanted: Option<ScalarValue>,
-    ) -> Result<ScalarValue> {
+    ) -> Result<Result<ScalarValue, Failure>> {
         let (asked, known) = &mut self.subqueries[at];
         let values = asked.columns.iter().map(|column| ScalarValue::try_from_array(batch.column(*column), row));
         let values = values.collect::<Result<Vec<_>>>()?;
@@ -190,12 +197,14 @@ impl SubqueryRunner {
                 known.clear();
                 self.reservation.free();
             }
-            let answer = ask(asked, values.clone(), &self.tasks).await?;
+            let answer = ask(asked, values.clone(), &self.tasks).await;
+            let answer = answer.or_else(|error| deferred::encode(error).map(Answer::Failed))?;
             self.reservation.try_grow(size_of_answer(&answer))?;
             known.insert(values.clone(), answer);
         }
         match (known.get(&values), wanted) {
-            (Some(Answer::Value(value)), _) => Ok(value.clone()),
+            (Some(Answer::Value(value)), _) => Ok(Ok(value.clone())),
+            (Some(Answer::Failed(error)), _) => Ok(Err(error.clone())),
             (Some(Answer::Set(set, has_null)), Some(wanted)) => {
                 let negated = matches!(asked.kind, Kind::In { negated: true, .. });
                 let found = match wanted.is_null() {
@@ -205,17 +214,32 @@ impl SubqueryRunner {
                     false if *has_null => None,
                     false => Some(false),
                 };
-                Ok(ScalarValue::Boolean(found.map(|found| found != negated)))
+                Ok(Ok(ScalarValue::Boolean(found.map(|found| found != negated))))
             }
             _ => internal_err!("a subquery has no result"),
         }
     }
 }
 
+/// Evaluates the left operand of IN. Each row gets its value or its deferred error.
+fn operands(value: &dyn PhysicalExpr, batch: &RecordBatch) -> Result<Vec<Result<ScalarValue, Failure>>> {
+    let rows = batch.num_rows();
+    let error = match value.evaluate(batch).and_then(|values| values.into_array(rows)) {
+        Ok(values) => return (0..rows).map(|row| ScalarValue::try_from_array(&values, row).map(Ok)).collect(),
+        Err(error) => deferred::encode(error)?,
+    };
+    if rows <= 1 {
+        return Ok(vec![Err(error); rows]);
+    }
+    let half = rows / 2;
+    Ok([operands(value, &batch.slice(0, half))?, operands(value, &batch.slice(half, rows - half))?].concat())
+}
+
 /// The approximate size of a cached result, in bytes.
 fn size_of_answer(answer: &Answer) -> usize {
     match answer {
         Answer::Value(value) => value.size(),
+        Answer::Failed(error) => error.len(),
         Answer::Set(set, _) => set.iter().map(ScalarValue::size).sum::<usize>() + size_of::<Answer>(),
     }
 }

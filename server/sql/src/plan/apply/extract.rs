@@ -1,4 +1,4 @@
-//! Extracts subqueries from a plan's expressions into Apply nodes.
+//! Extracts subqueries from a plan's expressions into Apply nodes, and `JSON_TABLE` from its join.
 
 use std::sync::Arc;
 
@@ -10,9 +10,13 @@ use datafusion::logical_expr::{
     Expr, Filter, Join, JoinType, LogicalPlan, LogicalPlanBuilder, Operator, Projection, Subquery,
 };
 
+use super::deferred;
 use super::node::{Apply, Kind, RowSubquery};
 use super::outer::Replace;
 use super::slots::Slots;
+use crate::mysql::fallible::can_fail;
+use crate::mysql::functions::zone::Zone;
+use crate::plan::json_table;
 
 /// Whether the plan contains an `Apply` node.
 pub(crate) fn has_any(plan: &LogicalPlan) -> bool {
@@ -24,19 +28,25 @@ pub(crate) fn has_any(plan: &LogicalPlan) -> bool {
 }
 
 /// Moves subqueries into `Apply` nodes, except for predicates that DataFusion can turn into joins.
-pub(crate) fn extract(plan: LogicalPlan) -> Result<LogicalPlan> {
-    Extraction::default().plan(plan)
+pub(crate) fn extract(plan: LogicalPlan, zone: Zone) -> Result<LogicalPlan> {
+    Extraction { count: 0, zone }.plan(plan)
 }
 
-#[derive(Default)]
 pub(super) struct Extraction {
     /// Counter for generated column names.
     pub count: usize,
+    /// The session's time zone.
+    zone: Zone,
 }
 
 impl Extraction {
     fn plan(&mut self, plan: LogicalPlan) -> Result<LogicalPlan> {
-        let plan = plan.map_children(|child| self.plan(child).map(Transformed::yes))?.data;
+        let mut plan = plan.map_children(|child| self.plan(child).map(Transformed::yes))?.data;
+        if let LogicalPlan::Join(join) = &mut plan
+            && let Some(document) = json_table::take_document(join)
+        {
+            return self.json_table(join.clone(), document);
+        }
         if !has_subquery(&plan)? {
             return Ok(plan);
         }
@@ -53,6 +63,11 @@ impl Extraction {
         let columns = Arc::clone(filter.input.schema());
         let (mut kept, mut rest) = (Vec::new(), Vec::new());
         for condition in split_conjunction_owned(filter.predicate) {
+            // An earlier subquery may guard this condition.
+            if !rest.is_empty() && can_fail(&condition) && !is_join_key(&condition) {
+                rest.push(condition);
+                continue;
+            }
             match self.plain(condition)? {
                 (condition, true) => kept.push(condition),
                 (condition, false) => rest.push(condition),
@@ -111,6 +126,30 @@ impl Extraction {
             Some(condition) => self.filter(Filter::try_new(condition, Arc::new(plain))?),
             None => Ok(plain),
         }
+    }
+
+    fn json_table(&mut self, mut join: Join, document: Expr) -> Result<LogicalPlan> {
+        let shape = Arc::clone(&join.schema);
+        if let Some(own) = document.column_refs().into_iter().find(|column| !join.left.schema().has_column(column)) {
+            return plan_err!("JSON_TABLE cannot read its own column {}; use a column of a preceding table", own.name);
+        }
+        let mut subqueries = Vec::new();
+        let document = self.expr(document, join.left.schema(), &mut subqueries)?;
+        join.left = Arc::new(over(join.left, subqueries)?);
+        let zone = self.zone;
+        let rows = |join| json_table::replace_join(join, document, zone);
+        let plan = match join.filter.take() {
+            None => rows(join)?,
+            Some(condition) if join.join_type == JoinType::Inner => {
+                self.filter(Filter::try_new(condition, Arc::new(rows(join)?))?)?
+            }
+            Some(condition) => {
+                let mut subqueries = Vec::new();
+                let condition = self.expr(condition, &shape, &mut subqueries)?;
+                self.matching_pairs(join, rows, subqueries, condition)?
+            }
+        };
+        without_answers(plan, &shape)
     }
 
     /// Extracts subqueries from any single-input operator.
@@ -184,7 +223,7 @@ impl Extraction {
         self.count += 1;
         let name = format!("#subquery_{}", self.count);
         subqueries.push(RowSubquery { plan, kind, name: name.clone(), slots });
-        Ok(Expr::Column(Column::from_name(name)))
+        Ok(deferred::read(&name))
     }
 }
 
@@ -236,6 +275,14 @@ pub(super) fn without_answers(plan: LogicalPlan, columns: &DFSchema) -> Result<L
         true => LogicalPlanBuilder::from(plan).project(exprs)?.build(),
         false => Ok(LogicalPlan::Projection(Projection::try_new(exprs, Arc::new(plan))?)),
     }
+}
+
+/// Whether a condition equates values of different tables. Evaluating it later would need their cross product.
+fn is_join_key(condition: &Expr) -> bool {
+    let Expr::BinaryExpr(binary) = condition else { return false };
+    let left = binary.left.column_refs();
+    let differs = |right: &Column| left.iter().any(|left| left.relation != right.relation);
+    binary.op == Operator::Eq && binary.right.column_refs().into_iter().any(differs)
 }
 
 fn has_subquery(plan: &LogicalPlan) -> Result<bool> {

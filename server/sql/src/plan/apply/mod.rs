@@ -6,6 +6,7 @@
 //!
 //! `EXISTS (…)` and `x IN (…)` conjuncts correlated only by equalities are left for DataFusion to turn into joins.
 
+mod deferred;
 mod exec;
 mod extract;
 mod node;
@@ -28,8 +29,10 @@ pub(super) use extract::{extract, has_any};
 
 use self::exec::{ApplyExec, RowSubquery};
 use self::node::{Apply, Kind};
+use super::json_table::{JsonTable, JsonTableExec};
+use crate::optimizer::guards;
 
-/// Extends DataFusion's physical planner with support for `Apply` nodes.
+/// Extends DataFusion's physical planner with guards, and with `Apply` and `JsonTable` nodes.
 #[derive(Debug)]
 pub(super) struct Planning;
 
@@ -37,7 +40,7 @@ pub(super) struct Planning;
 impl QueryPlanner for Planning {
     async fn create_physical_plan(&self, plan: &LogicalPlan, session: &dyn Session) -> Result<Arc<dyn ExecutionPlan>> {
         let planner = DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(PlanApply)]);
-        planner.create_physical_plan(plan, session).await
+        planner.create_physical_plan(&guards::rewrite(plan.clone(), session)?, session).await
     }
 }
 
@@ -60,12 +63,16 @@ impl ExtensionPlanner for PlanApply {
         session: &dyn Session,
         context: &PhysicalPlanningContext,
     ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+        if let (Some(table), [input]) = (node.as_any().downcast_ref::<JsonTable>(), inputs) {
+            let document = planner.create_physical_expr(&table.document, table.input.schema(), session, context)?;
+            return Ok(Some(Arc::new(JsonTableExec::new(table, Arc::clone(input), document))));
+        }
         let Some(apply) = node.as_any().downcast_ref::<Apply>() else { return Ok(None) };
         let [input] = inputs else { return exec_err!("a subquery has {} inputs", inputs.len()) };
         let schema: &DFSchema = apply.input.schema();
         let mut asked = Vec::with_capacity(apply.subqueries.len());
         for subquery in &apply.subqueries {
-            let optimized = session.optimize(&subquery.plan)?;
+            let optimized = guards::rewrite(session.optimize(&subquery.plan)?, session)?;
             let plan = planner.create_physical_plan(&optimized, session).await?;
             let value = match &subquery.kind {
                 Kind::In { value, .. } => Some(planner.create_physical_expr(value, schema, session, context)?),

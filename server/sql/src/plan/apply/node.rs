@@ -1,4 +1,4 @@
-//! The logical Apply node: its input plus one column per subquery.
+//! The logical Apply node: its input plus the result and the error of each subquery.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -9,6 +9,7 @@ use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::{DFSchema, DFSchemaRef, Result, internal_err};
 use datafusion::logical_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
 
+use super::deferred::error_column;
 use super::slots::Slots;
 
 /// How the subquery is used: as a scalar, in EXISTS or in IN.
@@ -41,13 +42,13 @@ pub(super) struct RowSubquery {
 }
 
 impl RowSubquery {
-    /// The field of the result column.
-    fn field(&self) -> Field {
+    /// The columns of the result and of its error.
+    fn fields(&self) -> [Field; 2] {
         let data_type = match self.kind {
             Kind::Scalar => self.plan.schema().field(0).data_type().clone(),
             Kind::Exists | Kind::In { .. } => DataType::Boolean,
         };
-        Field::new(&self.name, data_type, true)
+        [Field::new(&self.name, data_type, true), Field::new(error_column(&self.name), DataType::Binary, true)]
     }
 }
 
@@ -58,7 +59,7 @@ pub(super) struct Apply {
     pub input: LogicalPlan,
     /// The subqueries to evaluate for each row.
     pub subqueries: Vec<RowSubquery>,
-    /// The input columns, followed by one result column per subquery.
+    /// The input columns, followed by two columns per subquery.
     pub schema: DFSchemaRef,
 }
 
@@ -66,7 +67,7 @@ impl Apply {
     pub(super) fn new(input: LogicalPlan, subqueries: Vec<RowSubquery>) -> Result<Self> {
         let own = input.schema();
         let mut fields: Vec<_> = own.iter().map(|(qualifier, field)| (qualifier.cloned(), Arc::clone(field))).collect();
-        fields.extend(subqueries.iter().map(|asked| (None, Arc::new(asked.field()))));
+        fields.extend(subqueries.iter().flat_map(RowSubquery::fields).map(|field| (None, Arc::new(field))));
         let schema = Arc::new(DFSchema::new_with_metadata(fields, own.metadata().clone())?);
         Ok(Self { input, subqueries, schema })
     }

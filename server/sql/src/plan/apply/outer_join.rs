@@ -37,15 +37,22 @@ impl Extraction {
         join.filter = Some(conjunction(early).unwrap_or_else(|| lit(true)));
         match conjunction(late) {
             Some(condition) => {
-                self.matching_pairs(join, of_pairs, condition).and_then(|plan| without_answers(plan, &shape))
+                let pairs = |join| LogicalPlan::Join(join).recompute_schema();
+                self.matching_pairs(join, pairs, of_pairs, condition).and_then(|plan| without_answers(plan, &shape))
             }
             None => without_answers(LogicalPlan::Join(join).recompute_schema()?, &shape),
         }
     }
 
-    /// Keeps the pairs of `join` that satisfy `condition`. A preserved row that has no such pair keeps one of the
+    /// Keeps the `pairs` of `join` that satisfy `condition`. A preserved row that has no such pair keeps one of the
     /// others, with NULL in place of its partner.
-    fn matching_pairs(&mut self, mut join: Join, subqueries: Vec<RowSubquery>, condition: Expr) -> Result<LogicalPlan> {
+    pub(super) fn matching_pairs(
+        &mut self,
+        mut join: Join,
+        pairs: impl FnOnce(Join) -> Result<LogicalPlan>,
+        subqueries: Vec<RowSubquery>,
+        condition: Expr,
+    ) -> Result<LogicalPlan> {
         let (preserved, padded) = match join.join_type {
             JoinType::Left => (&mut join.left, Arc::clone(join.right.schema())),
             JoinType::Right => (&mut join.right, Arc::clone(join.left.schema())),
@@ -56,7 +63,7 @@ impl Extraction {
         let column = |name: &str| Expr::Column(Column::from_name(name));
         *preserved = with_window(Arc::clone(preserved), row_number().alias(&row))?;
 
-        let pairs = over(Arc::new(LogicalPlan::Join(join).recompute_schema()?), subqueries)?;
+        let pairs = over(Arc::new(pairs(join)?), subqueries)?;
         let columns = pairs.schema().columns().into_iter().map(Expr::Column);
         let exprs = columns.chain([condition.is_true().alias(&matches)]).collect();
         let pairs = Arc::new(LogicalPlan::Projection(Projection::try_new(exprs, Arc::new(pairs))?));

@@ -24,6 +24,7 @@ pub(crate) fn json_of(value: &Value<'_>) -> Result<Json, Stop> {
         Value::Int(number) => Json::Int(*number),
         Value::UInt(number) => i64::try_from(*number).map_or(Json::UInt(*number), Json::Int),
         Value::Decimal(decimal) => Json::Decimal(*decimal),
+        Value::Double(double) if !double.is_finite() => Json::Null,
         Value::Double(double) => Json::Double(*double),
         Value::Text(text) => Json::Text(text.clone().into_owned()),
         Value::Json(text) => {

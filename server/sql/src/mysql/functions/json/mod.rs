@@ -11,6 +11,7 @@ mod parse;
 pub(crate) mod path;
 mod read;
 mod search;
+pub(crate) mod sort_key;
 pub(crate) mod value;
 
 pub(crate) use read::json_scalar;

@@ -76,16 +76,20 @@ impl Json {
         self.order(other).is_eq()
     }
 
-    /// Orders values by type, and then by content.
-    pub(crate) fn order(&self, other: &Self) -> Ordering {
-        let rank = |json: &Self| match json {
+    /// The position of the value's type in the order of types.
+    pub(super) fn rank(&self) -> u8 {
+        match self {
             Self::Null => 0,
             Self::Int(_) | Self::UInt(_) | Self::Double(_) | Self::Decimal(_) => 1,
             Self::Text(_) => 2,
             Self::Object(_) => 3,
             Self::Array(_) => 4,
             Self::Bool(_) => 5,
-        };
+        }
+    }
+
+    /// Orders values by type, and then by content.
+    pub(crate) fn order(&self, other: &Self) -> Ordering {
         match (self, other) {
             (Self::Bool(a), Self::Bool(b)) => a.cmp(b),
             (Self::Int(a), Self::Int(b)) => a.cmp(b),
@@ -100,7 +104,7 @@ impl Json {
             }
             _ => match (self.number(), other.number()) {
                 (Some(a), Some(b)) => a.partial_cmp(&b).unwrap_or(Ordering::Equal),
-                _ => rank(self).cmp(&rank(other)),
+                _ => self.rank().cmp(&other.rank()),
             },
         }
     }
