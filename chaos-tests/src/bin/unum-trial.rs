@@ -45,7 +45,7 @@ enum Command {
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// Run the differential SQL test against MariaDB, like the `mysql` trial but with more cases and a report.
+    /// Run the differential SQL test, like the `mysql` trial but with more cases and a report.
     Judge(Judge),
     /// List all trials and their cases.
     List,
@@ -71,12 +71,12 @@ struct Judge {
     /// Run the statements in this file instead (one per line) and print each database's result.
     #[arg(long)]
     ask: Option<std::path::PathBuf>,
-    /// Socket of a running MySQL server that accepts `root` without a password. Its results take precedence over
-    /// MariaDB's. Its `judge` database is dropped and recreated.
+    /// Socket of a running MySQL server that accepts `root` without a password. Its `judge` database is dropped and
+    /// recreated. By default, a temporary MySQL 8.4 is started.
     #[arg(long)]
     mysql: Option<std::path::PathBuf>,
-    /// Use MySQL as the only reference.
-    #[arg(long, requires = "mysql")]
+    /// Use MySQL as the only reference, as it always is for patterns.
+    #[arg(long)]
     mysql_alone: bool,
     /// Write the report to this file instead of standard output.
     #[arg(long)]
@@ -92,6 +92,8 @@ enum JudgedKind {
     Expression,
     /// Full SELECT statements.
     Select,
+    /// Ordinary queries with ratios, JSON, nested limits, offsets and guards.
+    Pattern,
     /// Every type in every argument position of every function.
     Matrix,
 }
@@ -103,9 +105,11 @@ impl Judge {
             anyhow::bail!("not run: {why}");
         }
         let mut runner = Runner::open(&self.unumd, self.nodes as usize).await?;
-        if let Some(socket) = &self.mysql {
-            let reference = if self.mysql_alone { Reference::MySql } else { Reference::MariaDb };
-            runner.add_mysql(socket, reference, self.nodes as usize).await?;
+        let is_pattern = matches!(self.kind, JudgedKind::Pattern);
+        let reference = if self.mysql_alone || is_pattern { Reference::MySql } else { Reference::MariaDb };
+        match &self.mysql {
+            Some(socket) => runner.add_mysql(socket, reference, self.nodes as usize).await?,
+            None => runner.start_mysql(reference, self.nodes as usize).await?,
         }
         if let Some(path) = &self.corpus {
             return self.run_corpus(&runner, path).await;
@@ -119,6 +123,7 @@ impl Judge {
         let kind = match self.kind {
             JudgedKind::Expression => Kind::Expression,
             JudgedKind::Select => Kind::Select,
+            JudgedKind::Pattern => Kind::Pattern,
             JudgedKind::Matrix => {
                 let matrix = sql_diff::matrix::run(&runner, self.seed).await?;
                 self.write(&matrix.text)?;

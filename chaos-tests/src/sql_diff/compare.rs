@@ -196,10 +196,10 @@ fn sort_key(row: &[Cell]) -> Vec<Vec<u8>> {
         (Some(bytes), Some(number)) => {
             let rounded = format!("{:.6e}", if number == 0.0 { 0.0 } else { number });
             let rounded: f64 = rounded.parse().unwrap_or(number);
-            // Make the bits sort numerically. Break ties between numeric strings by their bytes.
+            // Make the bits sort numerically. Break ties between numeric strings and large integers by their bytes.
             let bits = rounded.to_bits();
             let ordered = if bits >> 63 == 1 { !bits } else { bits | 1 << 63 };
-            let letters = if cell.of == Type::Text { bytes.as_slice() } else { b"" };
+            let letters = if matches!(cell.of, Type::Text | Type::Integer) { bytes.as_slice() } else { b"" };
             text(&[&ordered.to_be_bytes(), letters].concat())
         }
         (Some(bytes), None) if is_time(bytes) => text(midnight(trimmed(bytes)).as_bytes()),

@@ -1,4 +1,4 @@
-//! Differential testing of Unum's SQL against a real MariaDB.
+//! Differential testing of Unum's SQL against real MySQL and MariaDB servers.
 //!
 //! 1. `runner` starts temporary `mariadb` and `unum` instances and loads the same `tables` into both. In Unum, the rows
 //!    belong to one node or are spread over several.
@@ -7,8 +7,8 @@
 //! 3. `compare` checks the results: doubles within a relative tolerance, everything else exactly.
 //! 4. `shrink` minimizes failures, `differences` excuses the known ones, and `report` groups the rest.
 //!
-//! MariaDB sometimes differs from MySQL, so a running MySQL server can break ties (`mysql`). `matrix` covers all
-//! argument types, and `corpus` runs SQLite's sqllogictest files.
+//! The patterns must match `mysql`. Random expressions and queries also reach the servers' own bugs, so they may match
+//! either one. `matrix` covers all argument types, and `corpus` runs SQLite's sqllogictest files.
 //!
 //! Only values are compared. Performance, result column names and Unum's extensions to MySQL are not tested.
 

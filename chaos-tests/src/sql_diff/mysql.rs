@@ -1,7 +1,4 @@
-//! An optional MySQL server that breaks ties between MariaDB and Unum, since MySQL is Unum's compatibility target.
-//!
-//! Debian stable does not package MySQL, so the server must already be running and is specified by its socket. The test
-//! tables are loaded into a dedicated database.
+//! The connection to the reference MySQL server. The test tables are loaded into a dedicated database.
 
 use std::path::Path;
 

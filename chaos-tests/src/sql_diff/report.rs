@@ -159,13 +159,13 @@ impl Failure {
         match &self.verdict {
             Verdict::Wrong(mismatch) | Verdict::Shape(mismatch) => {
                 let _ =
-                    writeln!(out, "      MariaDB: {}\n      Unum:    {}", cut(&mismatch.mariadb), cut(&mismatch.unum));
+                    writeln!(out, "      Right:   {}\n      Unum:    {}", cut(&mismatch.mariadb), cut(&mismatch.unum));
             }
             Verdict::UnumRefuses(why) | Verdict::Broken(why) => {
                 let _ = writeln!(out, "      Unum:    {}", cut(why));
             }
             Verdict::UnumOnly(why) => {
-                let _ = writeln!(out, "      MariaDB: {}", cut(why));
+                let _ = writeln!(out, "      Right:   {}", cut(why));
             }
             _ => {}
         }

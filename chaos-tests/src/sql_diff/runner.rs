@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use anyhow::Context;
+
 use super::case::Case;
 use super::cell::Answer;
 use super::compare::{self, Verdict};
@@ -11,6 +13,7 @@ use super::mysql::MySql;
 use super::tables;
 use super::tree::Dialect;
 use super::unum::Unum;
+use crate::harness::databases::{Database, Kind};
 
 /// The number of cases that run concurrently.
 pub const IN_FLIGHT: usize = 8;
@@ -30,6 +33,8 @@ pub struct Runner {
     pub(super) mariadb: MariaDb,
     pub(super) unum: Unum,
     witness: Option<(MySql, Reference)>,
+    /// The MySQL server, if the runner started it.
+    mysql_server: Option<Database>,
     /// A counter that makes statements unique, to bypass the plan cache.
     fresh: AtomicUsize,
 }
@@ -41,6 +46,7 @@ impl Runner {
             mariadb: MariaDb::start(IN_FLIGHT).await?,
             unum: Unum::start(unumd).await?,
             witness: None,
+            mysql_server: None,
             fresh: AtomicUsize::new(0),
         };
         let tables = tables::all();
@@ -54,6 +60,13 @@ impl Runner {
         let mysql = MySql::connect(socket, IN_FLIGHT, &tables::all(), nodes).await?;
         self.witness = Some((mysql, reference));
         Ok(())
+    }
+
+    /// Starts the MySQL server that `.ci/databases` installs, and adds it as a reference.
+    pub async fn start_mysql(&mut self, reference: Reference, nodes: usize) -> anyhow::Result<()> {
+        let server = Database::start_current(Kind::Mysql, &["--performance-schema=OFF", "--skip-log-bin"]).await?;
+        let socket = self.mysql_server.insert(server.context("MySQL is not installed")?).path("socket");
+        self.add_mysql(Path::new(&socket), reference, nodes).await
     }
 
     /// Like `judge`, but bypasses Unum's plan cache.

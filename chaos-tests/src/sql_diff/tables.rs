@@ -2,7 +2,7 @@
 //! or JSON.
 //!
 //! `cluster_v` has a column of each type. The other tables join with it to cover duplicate keys, NULL keys and empty
-//! input.
+//! input. `cluster_m` has the counters and documents of a service.
 
 use unum_client::{DataType, Value};
 
@@ -63,12 +63,26 @@ pub const SMALL: &[Column] = &[
     column("ts", DataType::Timestamp, "TxDS"),
 ];
 
+/// The columns of `cluster_m`, which only the patterns read.
+const METRICS: &[Column] = &[
+    column("k", DataType::Int64, ""),
+    column("g", DataType::Int64, ""),
+    column("n", DataType::UInt64, ""),
+    column("errors", DataType::UInt64, ""),
+    column("calls", DataType::UInt64, ""),
+    column("big", DataType::Int64, ""),
+    column("raw", DataType::Text, ""),
+    column("at", DataType::Text, ""),
+    column("doc", DataType::Text, ""),
+];
+
 pub fn all() -> Vec<Table> {
     vec![
         Table { name: "v", columns: MAIN, rows: main_rows() },
         Table { name: "w", columns: SIDE, rows: side_rows() },
         Table { name: "x", columns: SMALL, rows: small_rows() },
         Table { name: "e", columns: SMALL, rows: Vec::new() },
+        Table { name: "m", columns: METRICS, rows: metrics_rows() },
     ]
 }
 
@@ -89,6 +103,40 @@ fn main_rows() -> Vec<Vec<Value>> {
 /// The row of `cluster_v` with that key.
 pub fn main_row(key: i64) -> Option<Vec<Value>> {
     main_rows().into_iter().find(|row| row.first() == Some(&Value::Int64(key)))
+}
+
+fn metrics_rows() -> Vec<Vec<Value>> {
+    let cycles = [
+        [0, 1, 2].map(Value::Int64).into(),
+        with_null([40_u64, 0, 140, 3, 1, 7, 2]),
+        with_null([40_u64, 140, 0, 100, 1, 149]),
+        [1_000_000, 1_000_000, 3_000_000, 0, 999_999].map(Value::UInt64).into(),
+        with_null([9, i64::MAX, 100, -20, i64::MAX - 1]),
+        with_null(["3", "(", "a", "30"]),
+        with_null([
+            "2026-03-02T05:00:00+02:00",
+            "2026-03-01 22:00:00.25-08:00",
+            "2026-03-02 04:00:00",
+            "2026-01-01T00:10:00+05:45",
+        ]),
+        with_null([
+            r#"{"ms": 9, "ok": true, "v": 9, "list": [10, 2, 300], "at": "2026-03-02T05:00:00+02:00"}"#,
+            r#"{"ms": 100, "ok": null, "v": 9.0, "list": []}"#,
+            r#"{"ms": 20, "v": "9", "list": ["abc", "7", null]}"#,
+            r#"{"ms": -3, "ok": false, "v": "abc", "at": "2026-02-28T23:00:00-03:00"}"#,
+            r#"{"ms": 20.5, "v": null, "list": [2.5, {"ms": 4}, [5, 6]]}"#,
+            r#"{"ms": 1000, "ok": true, "v": true, "list": [9]}"#,
+            r#"{"ms": -20, "v": 100, "list": [true, "longer"], "at": "2026-03-02T03:00:00+00:00"}"#,
+            r#"{"ms": 0, "v": "ab c"}"#,
+            r#"{"v": "ab"}"#,
+            "{}",
+        ]),
+    ];
+    let row = |k: usize| {
+        let values = cycles.iter().map(|cycle| cycle[k % cycle.len()].clone());
+        std::iter::once(Value::Int64(k as i64)).chain(values).collect()
+    };
+    (1..=24).map(row).collect()
 }
 
 fn side_rows() -> Vec<Vec<Value>> {

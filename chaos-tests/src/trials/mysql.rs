@@ -1,4 +1,4 @@
-//! Differential SQL trial against MariaDB; see `sql_diff`.
+//! Differential SQL trial against MySQL and MariaDB; see `sql_diff`.
 //!
 //! CI runs 1,000 statements of each kind, some of them twice. `unum-trial judge` runs any number and reports failures
 //! by construct.
@@ -7,16 +7,17 @@ use super::trial::{Trial, cannot_run, case};
 use crate::harness::host::print_line;
 use crate::sql_diff;
 use crate::sql_diff::generate::Kind;
-use crate::sql_diff::runner::Runner;
+use crate::sql_diff::runner::{Reference, Runner};
 use crate::sql_diff::{Options, mariadb};
 use crate::violation::Violation;
 
 pub(super) const TRIAL: Trial = Trial {
     name: "mysql",
-    about: "SQL results match MariaDB's (mariadbd)",
+    about: "SQL results match MySQL's (mysqld, mariadbd)",
     cases: &[
         case!(Area 280 expressions_on_one_node),
         case!(Area 280 selects_on_three_nodes),
+        case!(Area 280 patterns_on_three_nodes),
         case!(Manual 1200 expressions_on_three_nodes),
         case!(Manual 1200 selects_on_one_node),
         case!(Manual 36000 many_expressions),
@@ -32,13 +33,18 @@ const REFUSED_MAX: usize = 10;
 
 async fn agree(kind: Kind, cases: usize, nodes: usize, seed: u64) -> anyhow::Result<()> {
     cannot_run(mariadb::unavailable())?;
-    let runner = Runner::open("unumd", nodes).await?;
+    let mut runner = Runner::open("unumd", nodes).await?;
+    runner.start_mysql(if kind == Kind::Pattern { Reference::MySql } else { Reference::MariaDb }, nodes).await?;
     let report = sql_diff::run(&runner, &Options { cases, seed, kind }).await?;
     let counts = &report.counts;
     print_line(&counts.to_string());
     let is_at_most = |count: usize, of_a_thousand: usize| count * 1000 <= of_a_thousand * counts.total();
     let refused = counts.unum_refuses + counts.late;
-    let is_kept = counts.wrong + counts.broken == 0 && is_at_most(refused, REFUSED_MAX);
+    let is_kept = counts.wrong + counts.broken == 0
+        && match kind {
+            Kind::Pattern => refused + counts.shape + counts.listed == 0,
+            Kind::Expression | Kind::Select => is_at_most(refused, REFUSED_MAX),
+        };
     Violation::WrongRows.ensure(is_kept, || report.text())
 }
 
@@ -48,6 +54,10 @@ async fn expressions_on_one_node(seed: u64) -> anyhow::Result<()> {
 
 async fn selects_on_three_nodes(seed: u64) -> anyhow::Result<()> {
     agree(Kind::Select, SLICE, 3, seed).await
+}
+
+async fn patterns_on_three_nodes(seed: u64) -> anyhow::Result<()> {
+    agree(Kind::Pattern, SLICE, 3, seed).await
 }
 
 async fn expressions_on_three_nodes(seed: u64) -> anyhow::Result<()> {

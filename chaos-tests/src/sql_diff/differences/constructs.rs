@@ -117,37 +117,6 @@ pub(super) const BITS: &[&str] = &[
 pub(super) const COUNTED: &[&str] =
     &joined::<14>(INTERVALS, &["LEFT", "RIGHT", "LOCATE", "SUBSTRING", "SUBSTRING_INDEX", "TRUNCATE", "ROUND"]);
 
-/// Window functions.
-pub(super) const WINDOWS: &[&str] = &[
-    "COUNT OVER",
-    "SUM OVER",
-    "MAX OVER",
-    "MIN OVER",
-    "ROW_NUMBER",
-    "RANK",
-    "DENSE_RANK",
-    "CUME_DIST",
-    "PERCENT_RANK",
-    "NTILE",
-    "LAG",
-    "LEAD",
-    "FIRST_VALUE",
-    "LAST_VALUE",
-    "NTH_VALUE",
-];
-
-/// Subqueries in conditions.
-pub(super) const SUBQUERIES: &[&str] = &[
-    "IN (subquery)",
-    "NOT IN (subquery)",
-    "ANY and ALL",
-    "EXISTS",
-    "NOT EXISTS",
-    "row IN (subquery)",
-    "scalar subquery",
-    "scalar subquery LIMIT 1",
-];
-
 /// All JSON functions and operators.
 pub(super) const JSON: &[&str] = &["JSON_*", "->", "->>", "MEMBER OF"];
 

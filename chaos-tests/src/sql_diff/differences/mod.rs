@@ -1,21 +1,21 @@
 //! Known differences from MySQL, either intended in Unum or specific to MariaDB, by construct and with reasons.
 //!
 //! An entry excuses a failure only if its construct remains after shrinking. The list is limited to `MAX` entries.
+//! It is for the values of single functions, mostly on invalid input. A query that returns other rows is a fault.
 
 mod constructs;
 mod when;
 
 use constructs::{
-    BITS, COMPARES, COUNTED, DATE_ARITHMETIC, DATES, JSON, SECONDS, SUBQUERIES, TIME_PARSERS, TIMES, WINDOWS,
-    matches_pattern,
+    BITS, COMPARES, COUNTED, DATE_ARITHMETIC, DATES, JSON, SECONDS, TIME_PARSERS, TIMES, matches_pattern,
 };
 use when::When;
 
 use super::case::Case;
-use super::compare::Verdict;
+use super::compare::{Mismatch, Verdict};
 
 /// The maximum number of known differences.
-pub const MAX: usize = 40;
+pub const MAX: usize = 33;
 
 /// How Unum's behavior differs from MariaDB's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +53,6 @@ pub const DIFFERENCES: &[Difference] = &[
     // JSON.
     differs(&[JSON], When::SameJson, "MariaDB keeps a document's whitespace, key order and number format; MySQL normalizes them"),
     differs(&[JSON], When::HasInvalidJson, "invalid JSON gives NULL, so that one node's bad value cannot fail a query; MySQL fails, and MariaDB returns NULL or a partial document"),
-    differs(&[COMPARES, JSON], When::Always, "JSON compares by value; MariaDB compares its text"),
     differs(&[&["JSON_*", "CAST", "CONVERT", "REGEXP_*", "RPAD", "LPAD", "INSERT", "CHAR_LENGTH"]], When::HasBinary, "MySQL encodes binary values in JSON as base64, MariaDB as characters; the replacement for invalid characters also differs"),
     differs(&[&["JSON_ARRAYAGG", "JSON_EXTRACT"]], When::SameElements, "aggregated arrays are unordered; matches of several paths are in path order, but in document order in MariaDB"),
     refused(&[&["JSON_*", "->", "->>"]], "an invalid path, or a mode other than 'one' or 'all', is an error in MySQL and NULL in MariaDB"),
@@ -64,7 +63,6 @@ pub const DIFFERENCES: &[Difference] = &[
     differs(&[&["JSON path last", "JSON path **", "->", "JSON_PRETTY", "MEMBER OF"]], When::Always, "the MariaDB template for MEMBER OF turns booleans into strings; MariaDB reuses the previous row's last array index, repeats a match for each path to it, returns text for ->, and indents by four"),
     // Times.
     differs(&[DATES], When::ZeroDate, "zero dates are NULL, as under NO_ZERO_DATE"),
-    differs(&[DATES], When::TimeOfDay, "a TIME value is not combined with the current date"),
     differs(&[SECONDS], When::SameTimeOrInside, "a string keeps its fractional digits, and a temporal value has 0, 3 or 6; MariaDB uses 6 for a column"),
     differs(&[DATE_ARITHMETIC], When::Inside, "a string plus an interval is a string; MariaDB returns a temporal value"),
     differs(&[&["CAST", "CONVERT", "FROM_UNIXTIME", "ADDTIME", "SUBTIME", "STR_TO_DATE", "TIMEDIFF", "TIME", "SEC_TO_TIME", "MAKETIME", "TIMESTAMP", "EXTRACT", "MICROSECOND"]], When::WithinASecond, "per the MySQL manual: excess fractional seconds are rounded; MariaDB truncates them"),
@@ -77,7 +75,6 @@ pub const DIFFERENCES: &[Difference] = &[
     // Numbers.
     differs(&[&["MOD", "%", "ATAN", "ATAN2", "FORMAT"]], When::HasNegativeZero, "decimals have no negative zero, and MariaDB's tables do not store it"),
     differs(&[BITS], When::HasNonBigint, "a string converts to its integer prefix, as in CAST, and large values saturate; MariaDB converts through a decimal, rounding halves up, or keeps the low bits"),
-    differs(&[&["row IN"]], When::Always, "each pair is compared by its own types; MariaDB uses a common type for all rows"),
     differs(&[COMPARES], When::MixedTemporalOperands, "MariaDB compares as times if any operand is temporal; MySQL converts only strings that are valid times"),
     differs(&[&["FLOOR", "CEIL", "ROUND", "TRUNCATE", "FORMAT"]], When::TimeOrManyDigits, "temporal arguments convert to numbers, and the maximum scale is 30; MariaDB's is 38"),
     differs(&[&["LEAST", "GREATEST"]], When::WithinOrDate, "only the arguments determine the comparison type; MariaDB also uses the context, and truncates to a date"),
@@ -87,13 +84,10 @@ pub const DIFFERENCES: &[Difference] = &[
     // Strings.
     differs(&[&["CHARSET", "COERCIBILITY", "COLLATE", "SOUNDEX", "SOUNDS LIKE"]], When::Always, "MariaDB has other character set names, coercibilities and collations, and its SOUNDEX includes non-ASCII letters"),
     differs(&[&["MONTHNAME", "DAYNAME", "GET_FORMAT", "REPLACE"]], When::Inside, "day and month names compare bytewise, and a NULL replacement gives NULL; when they are nested, MariaDB ignores case and loses the format or the NULL"),
-    refused(&[&["LPAD", "RPAD", "REPEAT", "SPACE", "WEIGHT_STRING", "JSON_TABLE"]], "see docs/SQL.md: a function's result size is limited, and strings compare bytewise"),
+    refused(&[&["LPAD", "RPAD", "REPEAT", "SPACE", "WEIGHT_STRING"]], "see docs/SQL.md: a function's result size is limited, and strings compare bytewise"),
     differs(&[], When::DecodedAsLatin1, "MariaDB decodes a string as latin1 when it is combined with a number"),
     // Statements.
     differs(&[&["UNION", "UNION ALL", "EXCEPT", "EXCEPT ALL", "INTERSECT", "INTERSECT ALL"]], When::SameShown, "when combined with strings, a double keeps all its digits, and a temporal value keeps its type's precision"),
-    differs(&[WINDOWS, SUBQUERIES], When::MariaDbHasNoRows, "MariaDB finds no rows where a window and a condition with a subquery are in one SELECT"),
-    differs(&[&["IN (subquery)"], &["correlated"], &["<=>"]], When::Always, "NULL never matches IN; MariaDB applies the subquery's <=> to the IN comparison"),
-    differs(&[&["DISTINCT"], &["LIMIT"]], When::Always, "MariaDB drops the single row of a constant, regardless of OFFSET"),
 ];
 
 /// The known difference that accounts for this failure, if any.
@@ -103,6 +97,9 @@ pub fn listed(case: &Case, verdict: &Verdict) -> Option<&'static Difference> {
         Verdict::Wrong(_) | Verdict::Shape(_) => DifferenceKind::Differs,
         _ => return None,
     };
+    if let (Case::Query { .. }, Verdict::Wrong(Mismatch { cells: None, .. })) = (case, verdict) {
+        return None;
+    }
     let constructs = case.tree().constructs();
     let is_in =
         |group: &&[&str]| group.iter().any(|name| constructs.iter().any(|construct| matches_pattern(construct, name)));

@@ -46,8 +46,6 @@ pub enum When {
     ExtremesInside,
     /// MariaDB returns NULL, or the time is after 2038.
     PastTimestamps,
-    /// MariaDB returns no rows.
-    MariaDbHasNoRows,
     /// Only MariaDB returns NULL.
     MariaDbHasNull,
     /// MariaDB returns 0.
@@ -56,8 +54,6 @@ pub enum When {
     UnumHasNull,
     /// Unum returns NULL, or the statement contains a number close to 0.
     UnumHasNullOrTinyOperand,
-    /// Unum returns NULL for a statement with a time of day.
-    TimeOfDay,
     /// Unum returns NULL, and MariaDB a zero date or a 0 or 1 derived from one.
     ZeroDate,
     /// Either result is the maximum TIME.
@@ -87,7 +83,6 @@ impl When {
             Self::Always
                 | Self::HasInvalidDate
                 | Self::MixedTemporalOperands
-                | Self::MariaDbHasNoRows
                 | Self::HasInvalidJson
                 | Self::Inside
                 | Self::WithinOrDate
@@ -125,7 +120,6 @@ impl When {
                 let is_late = case.tree().any_literal(&|text| text.contains("'2038"));
                 *mariadb == Cell::NULL || is_late || names(&["ts", "dt", "i", "u", "d"])
             }
-            Self::MariaDbHasNoRows => mismatch.mariadb == "0 rows",
             Self::HasNull => case.tree().any_literal(&|text| text == "NULL") || *unum == Cell::NULL,
             Self::HasString => case.tree().any_literal(&is_text) || case.tree().has_columns(),
             Self::HasNonBigint => {
@@ -191,12 +185,6 @@ impl When {
             Self::UnumHasNullOrTinyOperand => {
                 let is_tiny = |text: &str| text.parse().is_ok_and(|number: f64| number != 0.0 && number.abs() < TINY);
                 *unum == Cell::NULL || is_inside(groups, case) || case.tree().any_literal(&is_tiny)
-            }
-            Self::TimeOfDay => {
-                let is_time = |construct: &&'static str| TIMES.contains(construct);
-                *unum == Cell::NULL
-                    && (case.tree().any_literal(&|text| text.starts_with("TIME'"))
-                        || case.tree().constructs().iter().any(is_time))
             }
             Self::ZeroDate => {
                 let is_small = |text: &str| text.parse().is_ok_and(|number: f64| number.abs() < 101.0);

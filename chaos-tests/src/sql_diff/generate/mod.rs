@@ -3,11 +3,13 @@
 //! - `functions` and `slots` list MySQL's functions and their possible arguments.
 //! - `expression` nests functions. Cases target each function in turn, so all are covered.
 //! - `select` generates full queries with joins, subqueries, grouping, windows and set operations.
+//! - `patterns` expands a grammar of ordinary queries, such as ratios, pages and guarded expressions.
 //! - `matrix` puts every type in every argument position of every function.
 
 pub mod expression;
 pub mod functions;
 pub mod matrix;
+mod patterns;
 pub mod select;
 pub mod slots;
 
@@ -31,6 +33,8 @@ pub enum Kind {
     Expression,
     /// A complete SELECT.
     Select,
+    /// An ordinary query whose answer depends on one detail. Only MySQL can be its reference.
+    Pattern,
 }
 
 /// Generates case `number`, sometimes followed by a copy with other literals. Run them in order.
@@ -39,10 +43,11 @@ pub fn cases(kind: Kind, seed: u64, number: u64) -> Vec<Case> {
     let case = match kind {
         Kind::Expression => expression(number, &mut random),
         Kind::Select => select::case(&mut random),
+        Kind::Pattern => patterns::case(number, &mut random),
     };
     let mut cases = vec![case];
     let kept = match kind {
-        Kind::Expression => REPEAT_EXPRESSION,
+        Kind::Expression | Kind::Pattern => REPEAT_EXPRESSION,
         Kind::Select => REPEAT_SELECT,
     };
     if random.random_bool(kept) {
