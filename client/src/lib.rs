@@ -56,7 +56,7 @@ pub use unum_agent::parsers as rows;
 pub use unum_host::{
     Contents, Program, SharedFile, Stamp, collect, log_writer as logs, signal, terminal, this_program, user_path,
 };
-pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue, SettingsOrigin};
+pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue, SettingsOrigin, TableOptions};
 pub use unum_sdk::certs::private_files as own_files;
 pub use unum_sdk::{
     Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
@@ -65,7 +65,7 @@ pub use unum_sdk::{
     Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, OwnInstance, Part, Publisher, QueryError,
     QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName, TableRefusal, TableSchema, TableSnapshot,
     UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export, keep_renewed, keep_up, kill,
-    state_directory,
+    state_directory, to_value,
 };
 #[doc(hidden)]
 pub use unum_sdk::{compression, multiset, result};

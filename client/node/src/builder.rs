@@ -14,7 +14,7 @@ use unum_sdk::{Certificates, Client, Error, Invalid, NodeDescription, NodeKey, O
 use crate::runner::{self, Options};
 use crate::settings::{Settings, SettingsFile};
 use crate::tables::{self, Table};
-use crate::{Node, Setting};
+use crate::{Node, Setting, TableOptions};
 
 const INTERVAL_DEFAULT: Duration = Duration::from_secs(5);
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -85,15 +85,17 @@ impl NodeBuilder {
     /// | Field | Column |
     /// |---|---|
     /// | `bool` | `BOOLEAN` |
-    /// | `i8` to `i64`; `u8` to `u64` | `BIGINT`; `BIGINT UNSIGNED` |
+    /// | `i8` to `i128`; `u8` to `u128` | `BIGINT`; `BIGINT UNSIGNED` |
     /// | `f32`, `f64`; `Duration`, in seconds | `DOUBLE` |
     /// | Strings, `char`, enums without data, and types that serialize as strings | `TEXT` |
+    /// | Lists, maps, tuples, structs and enums with data | `TEXT`, as JSON |
     /// | `Vec<u8>` | `BLOB` |
     /// | `SystemTime` | `TIMESTAMP` |
     /// | `Option<T>`, `Box<T>`, `struct Id(T)` | That of `T` |
     ///
-    /// The table becomes stale if the provider panics, returns over 32 MiB, or takes longer than half the interval (at
-    /// least 1 second, and at most 10). The provider is never called while an earlier call is running.
+    /// The table becomes stale if a value cannot be stored, or if the provider panics, returns over 32 MiB, or takes
+    /// longer than half the interval (at least 1 second, and at most 10). The provider is never called while an earlier
+    /// call is running.
     pub fn table<R, I>(self, name: &str, mut provider: impl FnMut() -> I + Send + 'static) -> Self
     where
         R: Serialize + Deserialize<'static>,
@@ -104,13 +106,42 @@ impl NodeBuilder {
 
     /// Like [`NodeBuilder::table`], for a provider that can fail. The table then keeps its last rows and becomes stale,
     /// and `cluster_agents` shows the error.
-    pub fn try_table<R, I, E>(mut self, name: &str, provider: impl FnMut() -> Result<I, E> + Send + 'static) -> Self
+    pub fn try_table<R, I, E>(self, name: &str, provider: impl FnMut() -> Result<I, E> + Send + 'static) -> Self
     where
         R: Serialize + Deserialize<'static>,
         I: IntoIterator<Item = R>,
         E: Display,
     {
-        self.tables.push(Table::of_program(name, provider));
+        self.try_table_with(name, provider, TableOptions::new())
+    }
+
+    /// Like [`NodeBuilder::table`], with declared column types, or for rows that have only `Serialize`.
+    pub fn table_with<R, I>(
+        self,
+        name: &str,
+        mut provider: impl FnMut() -> I + Send + 'static,
+        options: TableOptions<R>,
+    ) -> Self
+    where
+        R: Serialize,
+        I: IntoIterator<Item = R>,
+    {
+        self.try_table_with(name, move || Ok::<I, Infallible>(provider()), options)
+    }
+
+    /// Like [`NodeBuilder::table_with`], for a provider that can fail.
+    pub fn try_table_with<R, I, E>(
+        mut self,
+        name: &str,
+        provider: impl FnMut() -> Result<I, E> + Send + 'static,
+        options: TableOptions<R>,
+    ) -> Self
+    where
+        R: Serialize,
+        I: IntoIterator<Item = R>,
+        E: Display,
+    {
+        self.tables.push(Table::of_program(name, provider, options));
         self
     }
 

@@ -52,4 +52,5 @@ pub use node::Node;
 pub use pending_push::PendingPush;
 pub use settings::{Setting, SettingValue, SettingsOrigin};
 pub use status::NodeStatus;
-pub use unum_sdk::Error;
+pub use tables::TableOptions;
+pub use unum_sdk::{DataType, Error};

@@ -34,6 +34,7 @@ mod error_code;
 pub mod export;
 mod follow;
 pub mod kill;
+mod mapping;
 #[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod multiset;
@@ -59,6 +60,9 @@ pub use client::Client;
 pub use error::Error;
 #[cfg(feature = "full")]
 pub use error_code::{ErrorCode, QueryError};
+#[doc(hidden)]
+pub use mapping::column_value;
+pub use mapping::to_value;
 pub use publisher::{Ack, ColumnTypes, OwnInstance, Publisher, state_directory};
 #[doc(hidden)]
 pub use publisher::{split_rows, split_table};

@@ -8,6 +8,7 @@ use unum_chaos_tests::harness::manual::{PORT_COUNT, Page, Shell, map_ports, read
 const EXAMPLES: &[&str] = &[
     "client/node/examples/quick_start.rs",
     "client/node/examples/worker.rs",
+    "client/node/examples/nested.rs",
     "client/examples/decode.rs",
     "client/python/examples/quick_start.py",
     "client/python/examples/decode.py",
@@ -74,6 +75,8 @@ fn sdk_guide_runs_as_written() -> Result<()> {
     for decode in [example("decode")?, "python3 decode.py".to_owned()] {
         assert_eq!(shell.output(&decode)?, "mail: 15\n", "{decode}");
     }
-    assert!(shell.output(&example("worker")?)?.starts_with("pushed at revision"));
+    for name in ["worker", "nested"] {
+        assert!(shell.output(&example(name)?)?.starts_with("pushed at revision"), "{name}");
+    }
     Ok(())
 }

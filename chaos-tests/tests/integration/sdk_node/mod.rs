@@ -2,6 +2,7 @@
 
 mod lifecycle;
 mod manual;
+mod nested;
 mod process;
 mod security;
 mod service;

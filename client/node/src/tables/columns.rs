@@ -1,271 +1,109 @@
-//! Derives a table's columns from the `Deserialize` implementation of its row type.
-//!
-//! Each probe offers the type one field, notes which kind of value it asks for, and ends the deserialization with that
-//! finding as its error. No value is ever constructed, so types that validate their input, such as `IpAddr`, work too.
+//! The columns of a program's table, as far as they are known.
 
-use std::fmt;
+use unum_proto::model::limits::COLUMNS_MAX;
+use unum_proto::model::{PROVENANCE_COLUMNS, Row};
+use unum_sdk::{Column, ColumnName, DataType, Invalid, TableName, TableSchema, Value};
 
-use serde::de::value::{StrDeserializer, U64Deserializer};
-use serde::de::{self, DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
-use serde::{Deserialize, Deserializer, forward_to_deserialize_any};
-use unum_proto::model::PROVENANCE_COLUMNS;
-use unum_sdk::{DataType, Invalid, TableSchema};
+use super::probe::Fields;
 
-use crate::panics::catch;
-
-/// The most wrappers around a value. It ends the probing of a recursive type.
-const DEPTH_MAX: usize = 16;
-
-const ROW_REMEDY: &str = "use a struct with named fields, and without #[serde(flatten)]";
-
-const FIELD_REMEDY: &str = "use a bool, a number of up to 64 bits, a string, Vec<u8>, SystemTime, Duration, an enum \
-    without data, or an Option or newtype of these; or omit the field with #[serde(skip)]";
-
-/// The schema of the table `table` whose rows are of type `R`.
-pub(super) fn schema_of<R: Deserialize<'static>>(table: &str) -> Result<TableSchema, Invalid> {
-    let probe = |probe: RowProbe| match catch(|| R::deserialize(probe)) {
-        Ok(Err(finding)) => finding,
-        Ok(Ok(_)) | Err(_) => Finding::Unsupported,
-    };
-    schema(table, &probe)
+pub(super) struct Columns {
+    table: TableName,
+    /// A type is `None` while its column has had only NULL.
+    all: Vec<(ColumnName, Option<DataType>)>,
+    /// Whether a row can add a column.
+    can_grow: bool,
 }
 
-fn schema(table: &str, probe: &dyn Fn(RowProbe) -> Finding) -> Result<TableSchema, Invalid> {
-    let Finding::Struct(fields) = probe(RowProbe { field: None, variant: 0, depth: 0 }) else {
-        return Err(Invalid::new(format!("the row type of table {table} is unsupported"), ROW_REMEDY));
-    };
-    let type_of = |field: Field| {
-        let mut variant = 0;
-        loop {
-            match probe(RowProbe { field: Some(field), variant, depth: 0 }) {
-                Finding::Column(data_type) => return Some(data_type),
-                Finding::Byte => return Some(DataType::UInt64),
-                Finding::MoreVariants => variant += 1,
-                Finding::Struct(_) | Finding::Unsupported => return None,
-            }
+impl Columns {
+    /// Starts with the declared columns, and gets the others from the rows.
+    pub(super) fn from_rows(table: &str, declared: &[(String, DataType)]) -> Result<Self, Invalid> {
+        let mut columns = Self { table: table.parse()?, all: Vec::new(), can_grow: true };
+        for (name, data_type) in declared {
+            columns.add(name, Some(*data_type))?;
         }
-    };
-    let mut columns = Vec::with_capacity(fields.len());
-    for &name in fields {
+        Ok(columns)
+    }
+
+    /// Has a column for each field. A declared type overrides the field's own.
+    pub(super) fn of_fields(table: &str, fields: Fields, declared: &[(String, DataType)]) -> Result<Self, Invalid> {
+        if let Some((name, _)) = declared.iter().find(|(name, _)| !fields.iter().any(|(field, _)| field == name)) {
+            let what = format!("the rows of table {table} have no field {name}");
+            return Err(Invalid::new(what, "declare the column under the name that serde gives the field"));
+        }
+        if fields.is_empty() {
+            return Err(Invalid::new(format!("table {table} has no columns"), "give its row type a field"));
+        }
+        let declared = Self::from_rows(table, declared)?;
+        let mut columns = Self { can_grow: false, ..Self::from_rows(table, &[])? };
+        for (name, own) in fields {
+            let data_type = declared.find(name).and_then(|position| declared.data_type(position)).or(own);
+            let unknown =
+                || Invalid::new(format!("the type of {table}.{name} is unknown"), "declare it in TableOptions");
+            columns.add(name, Some(data_type.ok_or_else(unknown)?))?;
+        }
+        Ok(columns)
+    }
+
+    fn add(&mut self, name: &str, data_type: Option<DataType>) -> Result<usize, Invalid> {
+        let table = &self.table;
         if PROVENANCE_COLUMNS.contains(&name) {
             let remedy = format!("cluster_{table} adds a column of that name, so rename the field");
             return Err(Invalid::new(format!("the column name {table}.{name} is reserved"), remedy));
         }
-        let unsupported = || Invalid::new(format!("the type of {table}.{name} is unsupported"), FIELD_REMEDY);
-        columns.push((name, type_of(Field::Name(name)).ok_or_else(unsupported)?, ""));
-    }
-    let schema = TableSchema::of(table, &columns)?;
-    // serde lists aliases among the names, so there are then more names than positions.
-    if type_of(Field::Position(0)).is_some() && type_of(Field::Position(fields.len() as u64 - 1)).is_none() {
-        return Err(Invalid::new(format!("a field of table {table} has several names"), "remove #[serde(alias)]"));
-    }
-    Ok(schema)
-}
-
-/// What the probed type asked for.
-#[derive(Debug)]
-enum Finding {
-    /// A row with these fields.
-    Struct(&'static [&'static str]),
-    Column(DataType),
-    /// A `u8`, which makes a sequence a BLOB.
-    Byte,
-    /// A variant without data that is not the last of its enum.
-    MoreVariants,
-    Unsupported,
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(self, f)
-    }
-}
-
-impl std::error::Error for Finding {}
-
-impl de::Error for Finding {
-    fn custom<T: fmt::Display>(_: T) -> Self {
-        Self::Unsupported
-    }
-}
-
-fn deeper(depth: usize) -> Result<usize, Finding> {
-    if depth < DEPTH_MAX { Ok(depth + 1) } else { Err(Finding::Unsupported) }
-}
-
-#[derive(Clone, Copy)]
-enum Field {
-    Name(&'static str),
-    Position(u64),
-}
-
-/// Probes one field of a row. Without a field, it finds the names of all.
-#[derive(Clone, Copy)]
-struct RowProbe {
-    field: Option<Field>,
-    /// The variant to offer if the field is an enum.
-    variant: usize,
-    depth: usize,
-}
-
-impl<'de> Deserializer<'de> for RowProbe {
-    type Error = Finding;
-
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Finding> {
-        Err(Finding::Unsupported)
+        if self.find(name).is_some() {
+            return Err(Invalid::new(format!("table {table} names the column {name} twice"), "declare it once"));
+        }
+        if self.all.len() == COLUMNS_MAX {
+            return Err(Invalid::new(
+                format!("table {table} has too many columns"),
+                format!("the limit is {COLUMNS_MAX}"),
+            ));
+        }
+        self.all.push((name.parse()?, data_type));
+        Ok(self.all.len() - 1)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Finding> {
-        visitor.visit_newtype_struct(Self { depth: deeper(self.depth)?, ..self })
+    fn find(&self, name: &str) -> Option<usize> {
+        self.all.iter().position(|(column, _)| column.as_str() == name)
     }
 
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Finding> {
-        if self.field.is_some() { visitor.visit_map(self) } else { Err(Finding::Struct(fields)) }
+    pub(super) fn count(&self) -> usize {
+        self.all.len()
     }
 
-    forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct seq tuple
-        tuple_struct map enum identifier ignored_any
-    }
-}
-
-impl<'de> MapAccess<'de> for RowProbe {
-    type Error = Finding;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Finding> {
-        match self.field.take() {
-            Some(Field::Name(name)) => seed.deserialize(StrDeserializer::<Finding>::new(name)).map(Some),
-            Some(Field::Position(position)) => seed.deserialize(U64Deserializer::<Finding>::new(position)).map(Some),
-            None => Ok(None),
+    /// The position of a field's column, which is usually the `expected` one.
+    pub(super) fn position(&mut self, field: &str, expected: usize) -> Result<usize, String> {
+        if self.all.get(expected).is_some_and(|(name, _)| name.as_str() == field) {
+            return Ok(expected);
+        }
+        match self.find(field) {
+            Some(position) => Ok(position),
+            None if self.can_grow => self.add(field, None).map_err(|error| error.to_string()),
+            None => Err("Serialize writes it, but Deserialize has no such field; use TableOptions::from_rows".into()),
         }
     }
 
-    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Finding> {
-        seed.deserialize(ValueProbe { variant: self.variant, depth: 0 })
+    pub(super) fn data_type(&self, position: usize) -> Option<DataType> {
+        self.all[position].1
     }
-}
 
-/// Probes the type of a field.
-#[derive(Clone, Copy)]
-struct ValueProbe {
-    variant: usize,
-    depth: usize,
-}
-
-impl ValueProbe {
-    fn inner(self) -> Result<Self, Finding> {
-        Ok(Self { depth: deeper(self.depth)?, ..self })
+    /// Gives a column without a type that of `value`.
+    pub(super) fn learn(&mut self, position: usize, value: &Value) {
+        let (_, data_type) = &mut self.all[position];
+        *data_type = data_type.or(value.data_type());
     }
-}
 
-macro_rules! findings {
-    ($($finding:expr => $($method:ident),+;)*) => {$($(
-        fn $method<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Finding> {
-            Err($finding)
+    /// The table of the columns that have a type, if there are any.
+    pub(super) fn table(&self, mut rows: Vec<Row>) -> Option<unum_sdk::Table> {
+        let column = |(name, data_type): &(ColumnName, Option<DataType>)| {
+            Some(Column { name: name.clone(), data_type: (*data_type)?, nullable: true, comment: String::new() })
+        };
+        let columns: Vec<Column> = self.all.iter().filter_map(column).collect();
+        for row in &mut rows {
+            row.resize(self.all.len(), Value::Null);
+            let mut all = self.all.iter();
+            row.retain(|_| all.next().is_some_and(|(_, data_type)| data_type.is_some()));
         }
-    )+)*};
-}
-
-impl<'de> Deserializer<'de> for ValueProbe {
-    type Error = Finding;
-
-    findings! {
-        Finding::Column(DataType::Bool) => deserialize_bool;
-        Finding::Column(DataType::Int64) => deserialize_i8, deserialize_i16, deserialize_i32, deserialize_i64;
-        Finding::Byte => deserialize_u8;
-        Finding::Column(DataType::UInt64) => deserialize_u16, deserialize_u32, deserialize_u64;
-        Finding::Column(DataType::Float64) => deserialize_f32, deserialize_f64;
-        Finding::Column(DataType::Text) => deserialize_char, deserialize_str, deserialize_string;
-        Finding::Column(DataType::Bytes) => deserialize_bytes, deserialize_byte_buf;
-        Finding::Unsupported => deserialize_any;
-    }
-
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
-        visitor.visit_some(self.inner()?)
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Finding> {
-        visitor.visit_newtype_struct(self.inner()?)
-    }
-
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
-        match visitor.visit_seq(self.inner()?) {
-            Err(Finding::Byte) => Err(Finding::Column(DataType::Bytes)),
-            _ => Err(Finding::Unsupported),
-        }
-    }
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        fields: &'static [&'static str],
-        _: V,
-    ) -> Result<V::Value, Finding> {
-        Err(match (name, fields) {
-            ("Duration", ["secs", "nanos"]) => Finding::Column(DataType::Float64),
-            ("SystemTime", ["secs_since_epoch", "nanos_since_epoch"]) => Finding::Column(DataType::Timestamp),
-            _ => Finding::Unsupported,
-        })
-    }
-
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Finding> {
-        let name = variants.get(self.variant).copied().ok_or(Finding::Unsupported)?;
-        visitor.visit_enum(VariantProbe { name, is_last: self.variant + 1 == variants.len() })
-    }
-
-    forward_to_deserialize_any! { unit unit_struct tuple tuple_struct map identifier ignored_any }
-}
-
-impl<'de> SeqAccess<'de> for ValueProbe {
-    type Error = Finding;
-
-    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Finding> {
-        // A type that ignores its element's error must not be offered elements forever.
-        Err(seed.deserialize(*self).err().unwrap_or(Finding::Unsupported))
-    }
-}
-
-/// Probes whether a variant has data.
-struct VariantProbe {
-    name: &'static str,
-    is_last: bool,
-}
-
-impl<'de> EnumAccess<'de> for VariantProbe {
-    type Error = Finding;
-    type Variant = Self;
-
-    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Finding> {
-        Ok((seed.deserialize(StrDeserializer::<Finding>::new(self.name))?, self))
-    }
-}
-
-impl<'de> VariantAccess<'de> for VariantProbe {
-    type Error = Finding;
-
-    fn unit_variant(self) -> Result<(), Finding> {
-        Err(if self.is_last { Finding::Column(DataType::Text) } else { Finding::MoreVariants })
-    }
-
-    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, _: S) -> Result<S::Value, Finding> {
-        Err(Finding::Unsupported)
-    }
-
-    fn tuple_variant<V: Visitor<'de>>(self, _: usize, _: V) -> Result<V::Value, Finding> {
-        Err(Finding::Unsupported)
-    }
-
-    fn struct_variant<V: Visitor<'de>>(self, _: &'static [&'static str], _: V) -> Result<V::Value, Finding> {
-        Err(Finding::Unsupported)
+        (!columns.is_empty()).then(|| unum_sdk::Table::of(TableSchema { name: self.table.clone(), columns }, rows))
     }
 }

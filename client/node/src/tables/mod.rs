@@ -1,8 +1,10 @@
 //! A node's tables, and the calls of their providers.
 //!
-//! `columns` derives a schema from a row type, and `rows` converts its values.
+//! `columns` has a table's columns, which come from its `options`, from a `probe` of its row type, or from its `rows`.
 
 mod columns;
+mod options;
+mod probe;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -13,7 +15,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::maybe_done;
-use serde::{Deserialize, Serialize};
+pub use options::TableOptions;
+use serde::Serialize;
 use tokio::sync::oneshot::Receiver;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
@@ -36,8 +39,8 @@ const PROVIDER_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// How long a provider runs before the next one starts beside it. Quick providers thus need one thread at a time.
 const HEAD_START: Duration = Duration::from_millis(20);
 
-/// A snapshot, or why there is none.
-type Reading = Result<TableSnapshot, String>;
+/// A snapshot, or why there is none. A table has none without a cause while its columns are unknown.
+type Reading = Result<Option<TableSnapshot>, String>;
 
 type Provider = Box<dyn FnMut() -> Reading + Send>;
 
@@ -56,9 +59,10 @@ impl Table {
     pub(crate) fn of_program<R, I, E>(
         name: &str,
         mut provider: impl FnMut() -> Result<I, E> + Send + 'static,
+        options: TableOptions<R>,
     ) -> Result<Self, Invalid>
     where
-        R: Serialize + Deserialize<'static>,
+        R: Serialize,
         I: IntoIterator<Item = R>,
         E: Display,
     {
@@ -66,11 +70,10 @@ impl Table {
             let what = format!("{name} is the name of a built-in table, or is reserved");
             return Err(Invalid::new(what, "choose another, for example with your program's name as a prefix"));
         }
-        let schema = columns::schema_of::<R>(name)?;
+        let mut columns = options.columns(name)?;
         let read = move || -> Reading {
             let values = provider().map_err(|error| format!("{error:#}"))?;
-            let rows = rows::convert(&schema, values)?;
-            Ok(unum_sdk::Table::of(schema.clone(), rows).snapshot())
+            Ok(rows::convert(&mut columns, values)?.map(unum_sdk::Table::snapshot))
         };
         Ok(Self::new(name, Box::new(read)))
     }
@@ -110,8 +113,9 @@ pub(crate) fn with_node_info(mut tables: Vec<Table>, node: &NodeDescription) -> 
         return Err(Invalid::new(format!("table {} is registered twice", table.name), "give each table its own name"));
     }
     let (node, mut collector) = (node.clone(), None::<EmbeddedCollector>);
-    let read =
-        move || -> Reading { collector.get_or_insert_default().collect(&node).map_err(|error| error.to_string()) };
+    let read = move || -> Reading {
+        collector.get_or_insert_default().collect(&node).map(Some).map_err(|error| error.to_string())
+    };
     // Its first reading is slow, and overlaps with the others if it comes first.
     tables.insert(0, Table::new("node_info", Box::new(read)));
     Ok(tables)
@@ -135,7 +139,7 @@ pub(crate) async fn read_all(
     for (name, mut call) in calls {
         call.as_mut().await;
         match call.as_mut().take_output().expect("the call is done") {
-            Ok(snapshot) => snapshots.push(snapshot),
+            Ok(snapshot) => snapshots.extend(snapshot),
             Err(why) => {
                 errors.insert(name, why[..why.floor_char_boundary(REFUSAL_BYTES_MAX)].to_owned());
             }

@@ -1,14 +1,16 @@
 //! The mapping from structs to columns and rows.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use chrono::{DateTime, NaiveDate};
 use serde::{Deserialize, Serialize};
-use unum_sdk::{DataType, Value};
+use serde_json::json;
+use unum_sdk::{DataType, TableSnapshot, Value};
 
-use super::columns::schema_of;
+use super::TableOptions;
 use super::rows::convert;
 
 #[derive(Serialize, Deserialize)]
@@ -16,17 +18,42 @@ struct Field<T> {
     value: T,
 }
 
+fn snapshot<R: Serialize>(
+    options: TableOptions<R>,
+    rows: impl IntoIterator<Item = R>,
+) -> Result<TableSnapshot, String> {
+    Ok(convert(&mut options.columns("t").unwrap(), rows)?.unwrap().snapshot())
+}
+
+fn columns_of(table: &TableSnapshot) -> Vec<String> {
+    table.schema.columns.iter().map(|column| format!("{} {}", column.name, column.data_type)).collect()
+}
+
 fn column_and_value<T: Serialize + Deserialize<'static>>(value: T) -> (DataType, Value) {
-    let schema = schema_of::<Field<T>>("t").unwrap();
-    (schema.columns[0].data_type, convert(&schema, [Field { value }]).unwrap().remove(0).remove(0))
+    let table = snapshot(TableOptions::new(), [Field { value }]).unwrap();
+    (table.schema.columns[0].data_type, table.rows[0][0].clone())
+}
+
+fn declared<T: Serialize + Deserialize<'static>>(value: T, data_type: DataType) -> Result<Value, String> {
+    Ok(snapshot(TableOptions::new().column("value", data_type), [Field { value }])?.rows[0][0].clone())
 }
 
 fn schema_error<R: Deserialize<'static>>() -> String {
-    schema_of::<R>("t").unwrap_err().to_string()
+    options_error(TableOptions::<R>::new())
+}
+
+fn options_error<R>(options: TableOptions<R>) -> String {
+    options.columns("t").err().unwrap().to_string()
 }
 
 fn row_error<R: Serialize + Deserialize<'static>>(rows: impl IntoIterator<Item = R>) -> String {
-    convert(&schema_of::<R>("t").unwrap(), rows).unwrap_err()
+    snapshot(TableOptions::new(), rows).unwrap_err()
+}
+
+#[derive(Serialize, Deserialize)]
+enum Shape {
+    Point,
+    Circle(f64),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,6 +87,21 @@ fn each_supported_type_has_a_column_type_and_a_value() {
         (column_and_value(IpAddr::from([192, 0, 2, 7])), text("192.0.2.7")),
         (column_and_value(State::Idle), text("idle")),
         (column_and_value(Some(State::ShuttingDown)), text("shutting_down")),
+        (column_and_value(7_u128), (DataType::UInt64, Value::UInt64(7))),
+        (column_and_value(-7_i128), (DataType::Int64, Value::Int64(-7))),
+        (column_and_value(Vec::<u8>::new()), (DataType::Bytes, Value::Bytes(Vec::new()))),
+        (column_and_value(Vec::<String>::new()), text("[]")),
+        (column_and_value(vec![1_u16, 2]), text("[1,2]")),
+        (column_and_value(vec![vec![1_u8]]), text("[[1]]")),
+        (column_and_value(("é\"", f64::NAN)), text(r#"["é\"",null]"#)),
+        (column_and_value(BTreeMap::from([(404, 2)])), text(r#"{"404":2}"#)),
+        (column_and_value(Field { value: true }), text(r#"{"value":true}"#)),
+        (column_and_value(Shape::Point), text("Point")),
+        (column_and_value(Shape::Circle(1.5)), text(r#"{"Circle":1.5}"#)),
+        (column_and_value(json!({"a": [null]})), text(r#"{"a":[null]}"#)),
+        (column_and_value(json!(5)), text("5")),
+        (column_and_value(json!(null)), (DataType::Text, Value::Null)),
+        (column_and_value(DateTime::UNIX_EPOCH), text("1970-01-01T00:00:00Z")),
     ] {
         assert_eq!(actual, expected);
     }
@@ -77,21 +119,70 @@ fn renamed_and_skipped_fields_follow_serde() {
         #[serde(rename = "kind")]
         job_type: i64,
     }
-    let schema = schema_of::<Job>("jobs").unwrap();
-    assert_eq!(schema.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>(), ["owner", "kind"]);
-    let job = Job { _cache: HashMap::new(), owner: None, job_type: 4 };
-    assert_eq!(convert(&schema, [job]).unwrap(), [[Value::Null, Value::Int64(4)]]);
+    let table = snapshot(TableOptions::new(), [Job { _cache: HashMap::new(), owner: None, job_type: 4 }]).unwrap();
+    assert_eq!(columns_of(&table), ["owner TEXT", "kind BIGINT"]);
+    assert_eq!(table.rows[0], [Value::Null, Value::Int64(4)]);
+}
+
+/// The timestamps are those of `date -d`.
+#[test]
+fn declared_types_convert_the_values() {
+    let time = DateTime::parse_from_rfc3339("2026-03-02T05:00:00.25+02:00").unwrap();
+    for (actual, expected) in [
+        (declared(time, DataType::Timestamp), Value::Timestamp(1_772_420_400_250_000)),
+        (declared(time.naive_utc(), DataType::Timestamp), Value::Timestamp(1_772_420_400_250_000)),
+        (declared(NaiveDate::from_ymd_opt(2026, 3, 2), DataType::Timestamp), Value::Timestamp(1_772_409_600_000_000)),
+        (declared("9.50", DataType::Float64), Value::Float64(9.5)),
+        (declared(7_u64, DataType::Int64), Value::Int64(7)),
+        (declared(true, DataType::Int64), Value::Int64(1)),
+        (declared(u128::MAX, DataType::Text), "340282366920938463463374607431768211455".into()),
+        (declared(vec![1_u8, 2], DataType::Text), "[1,2]".into()),
+        (declared(None::<&str>, DataType::Timestamp), Value::Null),
+    ] {
+        assert_eq!(actual, Ok(expected));
+    }
+    for error in [declared("soon", DataType::Timestamp), declared(-1, DataType::UInt64), declared(0.5, DataType::Int64)]
+    {
+        assert!(error.unwrap_err().starts_with("row 1: field value: its value does not convert"));
+    }
+}
+
+#[test]
+fn rows_reveal_the_columns_of_a_type_that_has_only_serialize() {
+    #[derive(Serialize)]
+    struct Job<'a> {
+        owner: Option<&'a str>,
+        digest: &'a [u8],
+        tags: &'a [&'a str],
+        #[serde(flatten)]
+        rest: serde_json::Value,
+    }
+    let job = |owner, rest| Job { owner, digest: b"d", tags: &[], rest };
+    let mut columns = TableOptions::<Job<'_>>::from_rows().columns("t").unwrap();
+    let mut read = |jobs: Vec<Job<'_>>| convert(&mut columns, jobs).map(|table| table.map(unum_sdk::Table::snapshot));
+    assert!(read(Vec::new()).unwrap().is_none());
+
+    let table = read(vec![job(None, json!({})), job(None, json!({"share": 0.5}))]).unwrap().unwrap();
+    assert_eq!(columns_of(&table), ["digest BLOB", "tags TEXT", "share DOUBLE"]);
+    assert_eq!(table.rows[0], [Value::Bytes(b"d".into()), "[]".into(), Value::Null]);
+
+    for (rest, expected) in [(json!({"share": []}), "field share: its value"), (json!({"Bad": 1}), "field Bad: ")] {
+        let error = read(vec![job(None, rest)]).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    let table = read(vec![job(Some("ann"), json!({"share": 2}))]).unwrap().unwrap();
+    assert_eq!(table.rows[0], ["ann".into(), Value::Bytes(b"d".into()), "[]".into(), Value::Float64(2.0)]);
+    assert_eq!(columns_of(&read(Vec::new()).unwrap().unwrap()).len(), 4);
+
+    let options = TableOptions::<Job<'_>>::from_rows().column("owner", DataType::Text);
+    assert_eq!(columns_of(&snapshot(options, []).unwrap()), ["owner TEXT"]);
+    let error = snapshot(TableOptions::from_rows(), [1]).unwrap_err();
+    assert_eq!(error, "row 1: it is neither a struct with named fields nor a map");
 }
 
 #[test]
 #[allow(dead_code, reason = "these types are only probed")]
 fn unsupported_shapes_and_names_are_errors() {
-    #[derive(Deserialize)]
-    enum Shape {
-        Point,
-        Circle(f64),
-        Line,
-    }
     #[derive(Deserialize)]
     struct Endless(Option<Box<Endless>>);
     #[derive(Deserialize)]
@@ -116,17 +207,12 @@ fn unsupported_shapes_and_names_are_errors() {
     #[derive(Deserialize)]
     struct Empty {}
 
-    const FIELD: &str = "the type of t.value is unsupported";
     const ROW: &str = "the row type of table t is unsupported";
+    let text = |name: &str| TableOptions::<Field<u8>>::new().column(name, DataType::Text);
     for (error, expected) in [
-        (schema_error::<Field<Vec<String>>>(), FIELD),
-        (schema_error::<Field<Vec<Vec<u8>>>>(), FIELD),
-        (schema_error::<Field<HashMap<String, u8>>>(), FIELD),
-        (schema_error::<Field<(u8, u8)>>(), FIELD),
-        (schema_error::<Field<u128>>(), FIELD),
-        (schema_error::<Field<Field<u8>>>(), FIELD),
-        (schema_error::<Field<Shape>>(), FIELD),
-        (schema_error::<Field<Endless>>(), FIELD),
+        (schema_error::<Field<Endless>>(), "the type of t.value is unknown"),
+        (options_error(text("other")), "the rows of table t have no field other"),
+        (options_error(text("value").column("value", DataType::Int64)), "names the column value twice"),
         (schema_error::<u64>(), ROW),
         (schema_error::<(String, u64)>(), ROW),
         (schema_error::<Flattened>(), ROW),
@@ -140,29 +226,41 @@ fn unsupported_shapes_and_names_are_errors() {
 }
 
 #[test]
-fn disagreement_between_serialize_and_deserialize_names_the_field() {
-    fn as_text<S: serde::Serializer>(number: &u64, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(number)
+fn value_that_cannot_be_stored_names_its_field() {
+    fn as_word<S: serde::Serializer>(_: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str("many")
     }
     #[derive(Serialize, Deserialize)]
     struct Retyped {
-        #[serde(serialize_with = "as_text")]
-        depth: u64,
+        #[serde(serialize_with = "as_word")]
+        value: u64,
     }
     #[derive(Serialize, Deserialize)]
     struct Extra {
         depth: u64,
         #[serde(skip_deserializing)]
-        age: u64,
+        value: u64,
     }
-    assert_eq!(row_error([Retyped { depth: 1 }]), "row 1: field depth: Serialize and Deserialize disagree on its type");
-    assert!(row_error([Extra { depth: 1, age: 2 }]).starts_with("row 1: field age: Serialize writes it"));
+    let deep = (0..101).fold(json!(1), |inner, _| json!([inner]));
+    for (error, expected) in [
+        (row_error([Retyped { value: 1 }]), "its value does not convert from TEXT to BIGINT UNSIGNED"),
+        (row_error([Field { value: u128::MAX }]), "its value does not convert from TEXT to BIGINT UNSIGNED"),
+        (row_error([Extra { depth: 1, value: 2 }]), "Serialize writes it"),
+        (row_error([Field { value: BTreeMap::from([((1, 2), 3)]) }]), "key must be a string"),
+        (row_error([Field { value: deep }]), "the value is nested more than 100 levels deep"),
+        (row_error([Field { value: "x".repeat(70_000) }]), "the value exceeds 64 KiB"),
+        (row_error([Field { value: vec![0_u8; 70_000] }]), "the value exceeds 64 KiB"),
+        (row_error([Field { value: vec![0_u16; 70_000] }]), "the value exceeds 64 KiB"),
+        (row_error([Field { value: "x".repeat(65_535) }]), "the row exceeds 64 KiB"),
+    ] {
+        assert!(error.starts_with(&format!("row 1: field value: {expected}")), "{error}");
+    }
 }
 
 #[test]
-fn endless_table_and_oversized_row_are_errors() {
+fn endless_rows_and_columns_are_errors() {
     let endless = std::iter::repeat_with(|| Field { value: "x".repeat(10_000) });
     assert_eq!(row_error(endless), "the table exceeds 32 MiB; publish fewer rows");
-    assert_eq!(row_error([Field { value: "x".repeat(70_000) }]), "row 1: field value: the row exceeds 64 KiB");
-    assert_eq!(row_error([Field { value: vec![0_u8; 70_000] }]), "row 1: field value: the row exceeds 64 KiB");
+    let widening = (0..).map(|number| BTreeMap::from([(format!("c{number}"), 1)]));
+    assert!(snapshot(TableOptions::from_rows(), widening).unwrap_err().ends_with("the limit is 512"));
 }

@@ -34,6 +34,7 @@ impl Client {
     }
 
     /// Runs one SQL statement, binding `parameters` to its `?` placeholders in order. Values are never parsed as SQL.
+    /// [`to_value`](crate::to_value) converts any serializable type.
     ///
     /// # Errors
     /// Those of [`Client::query`], and [`Error::Refused`] if the numbers of values and placeholders differ.

@@ -1,15 +1,15 @@
 //! Decoding of result rows into structs, with the mapping by which `unum-node` publishes them.
+//!
+//! A field does not reveal which text it can parse: `String` and chrono's times all ask for a string. So a value has
+//! several forms, and a row is decoded again with the next form of the value that failed.
 
-use std::time::Duration;
-
-use arrow::array::AsArray;
-use arrow::datatypes::{self as types, DataType as ArrowType, TimeUnit};
-use serde::de::value::{Error as DecodeError, MapAccessDeserializer, SeqDeserializer, StrDeserializer};
-use serde::de::{DeserializeOwned, DeserializeSeed, Error as _, MapAccess, Visitor};
-use serde::{Deserialize as _, Deserializer, forward_to_deserialize_any};
+use arrow::datatypes::DataType as ArrowType;
+use serde::de::value::{Error as DecodeError, MapAccessDeserializer, StrDeserializer};
+use serde::de::{DeserializeOwned, DeserializeSeed, Error as _, IgnoredAny, MapAccess};
 use unum_proto::model::ValueRef;
 
-use super::{Found, FromValue, QueryResult, Row};
+use super::cell::Cell;
+use super::{Found, QueryResult, Row};
 use crate::Error;
 
 impl QueryResult {
@@ -18,21 +18,125 @@ impl QueryResult {
     /// A field can have any type that a `Node` publishes. A number fits any numeric type that can hold it, and any
     /// value fits a `String`. Use an `Option` for a column that can be NULL or absent.
     ///
+    /// A field that accepts both text and nested values, such as a `serde_json::Value`, gets JSON as text. To parse it,
+    /// use [`QueryResult::decode_nested`].
+    ///
     /// # Errors
     /// [`Error::Refused`], with the row and the column, if a column is missing or its value does not fit the field.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<Vec<T>, Error> {
+        self.decode_rows(Preference::Text)
+    }
+
+    /// Like [`QueryResult::decode`], but parses a JSON object or array for every field that accepts one. This suits
+    /// `serde_json::Value`, untagged enums, and nested values under `#[serde(flatten)]`.
+    ///
+    /// # Errors
+    /// Those of [`QueryResult::decode`].
+    pub fn decode_nested<T: DeserializeOwned>(&self) -> Result<Vec<T>, Error> {
+        self.decode_rows(Preference::Json)
+    }
+
+    fn decode_rows<T: DeserializeOwned>(&self, preference: Preference) -> Result<Vec<T>, Error> {
+        let mut choices = Vec::new();
         let decode = |(index, row): (usize, Row<'_>)| {
-            let decoded = T::deserialize(MapAccessDeserializer::new(Columns { row, position: 0 }));
-            decoded.map_err(|error| Error::Refused(format!("cannot decode row {} of the result: {error}", index + 1)))
+            decode_row(row, preference, &mut choices)
+                .map_err(|error| Error::Refused(format!("cannot decode row {} of the result: {error}", index + 1)))
         };
         self.rows().enumerate().map(decode).collect()
     }
 }
 
+/// The form in which a JSON object or array is offered first.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Preference {
+    Text,
+    Json,
+}
+
+#[derive(Clone, Copy)]
+enum Form {
+    Plain,
+    Json,
+    /// A timestamp as `2024-03-01T12:00:00Z`.
+    Instant,
+    /// A timestamp as `2024-03-01T12:00:00`.
+    LocalTime,
+    /// A timestamp as `2024-03-01`.
+    Date,
+}
+
+impl Form {
+    fn all(value: Found<'_>, preference: Preference) -> &'static [Self] {
+        const TIMES: &[Form] = &[Form::Plain, Form::Instant, Form::LocalTime, Form::Date];
+        let is_json = |text: &str| serde_json::from_str::<IgnoredAny>(text).is_ok();
+        match value {
+            Found::Plain(ValueRef::Timestamp(_)) => TIMES,
+            Found::Other(array, _) if matches!(array.data_type(), ArrowType::Timestamp(..)) => TIMES,
+            Found::Plain(ValueRef::Text(text)) => match text.as_bytes().first() {
+                Some(b'[' | b'{') if preference == Preference::Json => &[Self::Json, Self::Plain],
+                Some(b'[' | b'{') => &[Self::Plain, Self::Json],
+                // A number or a boolean in a TEXT column.
+                Some(b'-' | b'0'..=b'9' | b't' | b'f') if is_json(text) => &[Self::Plain, Self::Json],
+                _ => &[Self::Plain],
+            },
+            _ => &[Self::Plain],
+        }
+    }
+
+    fn offer<'de, S: DeserializeSeed<'de>>(self, value: Found<'_>, seed: S) -> Result<S::Value, DecodeError> {
+        let shown = || value.shown().unwrap_or_default();
+        let text = match self {
+            Self::Plain => return seed.deserialize(Cell(value)),
+            Self::Json => {
+                let text = shown();
+                let mut json = serde_json::Deserializer::from_reader(text.as_bytes());
+                let parsed = seed.deserialize(&mut json).and_then(|parsed| json.end().map(|()| parsed));
+                return parsed.map_err(DecodeError::custom);
+            }
+            Self::Instant => shown().replace(' ', "T") + "Z",
+            Self::LocalTime => shown().replace(' ', "T"),
+            Self::Date => shown().split(' ').next().unwrap_or_default().to_owned(),
+        };
+        seed.deserialize(Cell(Found::Plain(ValueRef::Text(&text))))
+    }
+}
+
+/// `choices` has the form with which each column starts. It is the one that last succeeded, so most rows need one attempt.
+fn decode_row<T: DeserializeOwned>(
+    row: Row<'_>,
+    preference: Preference,
+    choices: &mut Vec<usize>,
+) -> Result<T, DecodeError> {
+    choices.resize(row.schema.fields().len(), 0);
+    let mut failures = Vec::new();
+    loop {
+        let mut columns = Columns { row, preference, choices, position: 0, failed: None };
+        let error = match T::deserialize(MapAccessDeserializer::new(&mut columns)) {
+            Ok(decoded) => return Ok(decoded),
+            Err(error) => error,
+        };
+        let Some(Failure { position, form_count }) = columns.failed else { return Err(error) };
+        failures.push(position);
+        if failures.iter().filter(|failed| **failed == position).count() >= form_count {
+            return Err(error);
+        }
+        choices[position] = (choices[position] + 1) % form_count;
+    }
+}
+
+/// A value that its field did not accept.
+struct Failure {
+    position: usize,
+    form_count: usize,
+}
+
 /// A row as a map from column names to values.
 struct Columns<'a> {
     row: Row<'a>,
+    preference: Preference,
+    choices: &'a [usize],
     position: usize,
+    failed: Option<Failure>,
 }
 
 impl<'de> MapAccess<'de> for Columns<'_> {
@@ -46,147 +150,15 @@ impl<'de> MapAccess<'de> for Columns<'_> {
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError> {
         let (row, position) = (self.row, self.position);
         self.position += 1;
-        let column = row.schema.field(position).name();
         let value = match row.value(position) {
             // An array of this type has no validity bits.
             Found::Other(array, _) if *array.data_type() == ArrowType::Null => Found::Plain(ValueRef::Null),
             value => value,
         };
-        seed.deserialize(Cell(value)).map_err(|error| DecodeError::custom(format_args!("column {column:?}: {error}")))
-    }
-}
-
-struct Cell<'a>(Found<'a>);
-
-impl Cell<'_> {
-    /// The time since the Unix epoch, if this is a timestamp that is not earlier.
-    fn since_epoch(&self) -> Option<Duration> {
-        let (count, nanos_each) = match self.0 {
-            Found::Plain(ValueRef::Timestamp(micros)) => (micros, 1_000),
-            Found::Plain(_) => return None,
-            Found::Other(array, index) => match array.data_type() {
-                ArrowType::Timestamp(TimeUnit::Second, _) => {
-                    (array.as_primitive::<types::TimestampSecondType>().value(index), 1_000_000_000)
-                }
-                ArrowType::Timestamp(TimeUnit::Millisecond, _) => {
-                    (array.as_primitive::<types::TimestampMillisecondType>().value(index), 1_000_000)
-                }
-                ArrowType::Timestamp(TimeUnit::Nanosecond, _) => {
-                    (array.as_primitive::<types::TimestampNanosecondType>().value(index), 1)
-                }
-                _ => return None,
-            },
-        };
-        Duration::from_nanos(u64::try_from(count).ok()?).checked_mul(nanos_each)
-    }
-
-    fn text(&self) -> Result<String, DecodeError> {
-        self.0.shown().ok_or_else(|| DecodeError::custom("the value cannot be written as text"))
-    }
-}
-
-/// Visits a number of a type that the catalog does not have, such as the decimal that a sum yields.
-fn visit_number<'de, V: Visitor<'de>>(text: &str, visitor: V) -> Result<V::Value, DecodeError> {
-    if let Ok(number) = text.parse::<i64>() {
-        return visitor.visit_i64(number);
-    }
-    if let Ok(number) = text.parse::<u64>() {
-        return visitor.visit_u64(number);
-    }
-    visitor.visit_f64(text.parse::<f64>().map_err(DecodeError::custom)?)
-}
-
-impl<'de> Deserializer<'de> for Cell<'_> {
-    type Error = DecodeError;
-
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0 {
-            Found::Plain(ValueRef::Null) => {
-                visitor.visit_unit::<DecodeError>().map_err(|_| DecodeError::custom("it is NULL; use an Option"))
-            }
-            Found::Plain(ValueRef::Bool(value)) => visitor.visit_bool(value),
-            Found::Plain(ValueRef::Int64(value)) => visitor.visit_i64(value),
-            Found::Plain(ValueRef::UInt64(value)) => visitor.visit_u64(value),
-            Found::Plain(ValueRef::Float64(value)) => visitor.visit_f64(value),
-            Found::Plain(ValueRef::Bytes(value)) => visitor.visit_bytes(value),
-            Found::Other(array, _) if array.data_type().is_numeric() => visit_number(&self.text()?, visitor),
-            _ => visitor.visit_string(self.text()?),
-        }
-    }
-
-    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match bool::from_value(self.0) {
-            Some(value) => visitor.visit_bool(value),
-            None => self.deserialize_any(visitor),
-        }
-    }
-
-    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.deserialize_string(visitor)
-    }
-
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0.shown() {
-            Some(text) => visitor.visit_string(text),
-            None => self.deserialize_any(visitor),
-        }
-    }
-
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        if matches!(self.0, Found::Plain(ValueRef::Null)) { visitor.visit_none() } else { visitor.visit_some(self) }
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, DecodeError> {
-        visitor.visit_newtype_struct(self)
-    }
-
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0 {
-            Found::Plain(ValueRef::Bytes(bytes)) => {
-                visitor.visit_seq(SeqDeserializer::<_, DecodeError>::new(bytes.iter().copied()))
-            }
-            _ => self.deserialize_any(visitor),
-        }
-    }
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        _: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, DecodeError> {
-        let time = match name {
-            "Duration" => {
-                let seconds = f64::deserialize(self)?;
-                Duration::try_from_secs_f64(seconds).map_err(DecodeError::custom)?
-            }
-            "SystemTime" if !matches!(self.0, Found::Plain(ValueRef::Null)) => {
-                self.since_epoch().ok_or_else(|| DecodeError::custom("it is not a timestamp since 1970"))?
-            }
-            _ => return self.deserialize_any(visitor),
-        };
-        let parts = [time.as_secs(), u64::from(time.subsec_nanos())];
-        visitor.visit_seq(SeqDeserializer::<_, DecodeError>::new(parts.into_iter()))
-    }
-
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        _: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, DecodeError> {
-        match self.0.shown() {
-            Some(text) => visitor.visit_enum(StrDeserializer::<DecodeError>::new(&text)),
-            None => self.deserialize_any(visitor),
-        }
-    }
-
-    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        visitor.visit_unit()
-    }
-
-    forward_to_deserialize_any! {
-        i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char bytes byte_buf unit unit_struct tuple tuple_struct map
-        identifier
+        let forms = Form::all(value, self.preference);
+        forms[self.choices[position] % forms.len()].offer(value, seed).map_err(|error| {
+            self.failed = Some(Failure { position, form_count: forms.len() });
+            DecodeError::custom(format_args!("column {:?}: {error}", row.schema.field(position).name()))
+        })
     }
 }

@@ -1,5 +1,6 @@
 //! Query results, as typed rows or Arrow record batches.
 
+mod cell;
 mod decode;
 mod small;
 
