@@ -153,8 +153,8 @@ def test_common_scalar_types_are_sent(client):
     key = uuid.uuid4()
     values = [numpy.int64(7), numpy.float32(0.5), pandas.NA, enum.Enum("State", {"UP": "up"}).UP, key]
     assert [client.query("SELECT ? AS v", [value])[0]["v"] for value in values] == [7, 0.5, None, "up", str(key)]
-    with pytest.raises(unum_client.DataError, match="datetime64 is not supported"):
-        client.query("SELECT ?", [numpy.datetime64(1, "ns")])
+    with pytest.raises(unum_client.DataError, match="complex128 is not supported"):
+        client.query("SELECT ?", [numpy.complex128(1)])
 
 
 def test_push_options_accept_a_timedelta(client):

@@ -16,11 +16,12 @@ from urllib.parse import urlencode
 
 from ._attempts import Attempts
 from ._diagnostic import Diagnostic, decode_warnings
-from ._literals import inline
-from ._records import decode_records
+from ._literals import check_lists, inline
+from ._mapping.requests import encode, encode_rows, to_parameters
+from ._mapping.results import decode_records
 from ._transport import Transport, read_json
 from ._usage import AttributeHint
-from ._values import Column, Row, decode_columns, decode_rows, encode, encode_option, encode_rows
+from ._values import Column, Row, decode_columns, decode_rows, encode_option
 from ._watch import Batch, Follower, Watch
 from .errors import Error, InterfaceError, ProgrammingError, Warning
 
@@ -69,7 +70,7 @@ class Result(AttributeHint):
             raise IndexError(f"the result has {len(self)} rows; check len(result) first") from None
 
     def decode(self, row: type[_T]) -> list[_T]:
-        """Converts the rows to instances of a dataclass or named tuple, matching its fields to columns by name."""
+        """Converts the rows to a dataclass, named tuple, typed dict, attrs class or pydantic model, by field name."""
         return decode_records(row, [column.name for column in self.columns], self.rows)
 
 
@@ -148,7 +149,7 @@ class Client(AttributeHint):
         self,
         node: str,
         table: str,
-        rows: Iterable[Mapping[str, object]] | str | bytes,
+        rows: Iterable[object] | str | bytes,
         *,
         append: bool = False,
         labels: Mapping[str, str] | None = None,
@@ -156,7 +157,8 @@ class Client(AttributeHint):
     ) -> Ack:
         """Replaces or appends to the rows of `node` ("type/id") in `table`, exactly once.
 
-        `rows` are mappings, or text in a format of `unum push`. `options` are its flags, such as `keep="7d"`.
+        `rows` are mappings or records such as dataclasses, or text in a format of `unum push`. `options` are its flags,
+        such as `keep="7d"`.
         """
         if not isinstance(table, str):
             raise TypeError(f"the table name must be a str, not {type(table).__name__}")
@@ -225,7 +227,8 @@ class Client(AttributeHint):
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
         options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
         sql, values = inline(sql, parameters)
-        return encode({"sql": sql, "params": values, "bigint": "string", **options})
+        check_lists(sql, values)
+        return encode({"sql": sql, "params": to_parameters(values), "bigint": "string", **options})
 
 
 def _stack_level() -> int:

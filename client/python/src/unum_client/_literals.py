@@ -4,9 +4,10 @@ A literal is built only from digits, so a value cannot add anything else to the 
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
 
+from ._mapping.kinds import is_nested
 from .errors import ProgrammingError
 
 # Strings, quoted names and comments are matched so that the question marks in them are skipped.
@@ -14,6 +15,7 @@ _TOKEN = re.compile(
     r"""'(?:[^'\\]|\\.)*+'?|"(?:[^"\\]|\\.)*+"?|`[^`]*+`?|(?:--\s|\#)(?:(?<=\n)|[^\n]*+)|/\*.*?(?:\*/|\Z)|\?\d*+""",
     re.DOTALL,
 )
+_ALONE_IN_LIST = re.compile(r"\bIN\s*+\(\s*+(\?)\s*+\)", re.IGNORECASE)
 
 # The limits of SQL's DECIMAL.
 _DIGITS_MAX = 65
@@ -32,13 +34,29 @@ def _literal(value: object) -> str | None:
     return f"(-{digits})" if value < 0 else digits
 
 
+def _places(sql: str) -> list[int]:
+    return [token.start() for token in _TOKEN.finditer(sql) if token[0] == "?"]
+
+
+def check_lists(sql: str, values: Sequence[object]) -> None:
+    """Refuses a collection in `IN (?)`, which would compare with its JSON text and silently match nothing."""
+    # NumPy's arrays without dimensions are scalars.
+    is_list = [is_nested(type(value)) and getattr(value, "ndim", 1) != 0 for value in values]
+    if not any(is_list):
+        return
+    alone = {match.start(1) for match in _ALONE_IN_LIST.finditer(sql)}
+    if any(nested and place in alone for nested, place in zip(is_list, _places(sql), strict=False)):
+        remedy = "write MEMBER OF (?), or pass each item as its own value, as in IN (?, ?)"
+        raise ProgrammingError(f"IN (?) does not expand a collection, which is sent as JSON text; {remedy}")
+
+
 def inline(sql: str, parameters: Iterable[object]) -> tuple[str, list[object]]:
     """Returns the statement with its binary and decimal parameters in place, and the other parameters."""
     values = list(parameters)
     literals = [_literal(value) for value in values]
     if not any(literals):
         return sql, values
-    places = [token.start() for token in _TOKEN.finditer(sql) if token[0] == "?"]
+    places = _places(sql)
     if len(places) != len(values):
         if any(isinstance(value, bytes | bytearray | memoryview) for value in values):
             raise ProgrammingError(

@@ -9,8 +9,14 @@ from unum_client import InterfaceError, Node, ProgrammingError, Setting
 
 
 @dataclass
-class Nested:
+class Wave:
+    phase: complex
+
+
+@dataclass
+class Order:
     items: list[int]
+    note: bytes
 
 
 async def coroutine():
@@ -29,7 +35,15 @@ async def coroutine():
         (lambda node: node.table("jobs", []), "must be a synchronous function"),
         (lambda node: node.table("jobs", coroutine), "must be a synchronous function"),
         (lambda node: node.table("jobs", list, row=dict), "does not describe a row"),
-        (lambda node: node.table("jobs", list, row=Nested), "items has the unsupported type list"),
+        (lambda node: node.table("jobs", list, row=Wave), "Wave: column phase: complex is not supported"),
+        (lambda node: node.table("jobs", list, types=["DOUBLE"]), "types is a list"),
+        (lambda node: node.table("jobs", list, types={"n": "INT"}), "invalid type 'INT' for column n; .* BIGINT,"),
+        (lambda node: node.table("jobs", list, types={"n": int}), "invalid type <class 'int'>"),
+        (lambda node: node.table("jobs", list, types={"N": "TEXT"}), "invalid column name 'N'"),
+        (lambda node: node.table("jobs", list, types={"node_id": "TEXT"}), "node_id is reserved"),
+        (lambda node: node.table("jobs", list, row=Order, types={"item": "TEXT"}), "names item, .* are items, note"),
+        (lambda node: node.table("jobs", list, row=Order, types={"items": "DOUBLE"}), "cannot store list as DOUBLE"),
+        (lambda node: node.table("jobs", list, row=Order, types={"note": "TEXT"}), "cannot store bytes as TEXT"),
         (lambda node: node.table("jobs", list, row=make_dataclass("R", [("revision", int)])), "revision is reserved"),
         (lambda node: node.setting("log level", Setting("")), "invalid setting key"),
         (lambda node: node.setting("level", "info"), r"pass Setting\(default\)"),

@@ -161,8 +161,8 @@ def fail():
         (sys.exit, "SystemExit"),
         (lambda: None, "the provider returned a NoneType"),
         (lambda: [(1,)], "a row is a tuple"),
-        (lambda: [Job("1")], "column n has values of type str"),
-        (lambda: [Job(2**64)], "column n has integers that do not fit in 64 bits"),
+        (lambda: [Job("1")], "row 1, column n: cannot store str as BIGINT"),
+        (lambda: [Job(2**64)], "row 1, column n: the integer does not fit in BIGINT UNSIGNED"),
         (lambda: itertools.repeat(Job(1)), "the provider returned over 1,000,000 rows"),
     ],
 )

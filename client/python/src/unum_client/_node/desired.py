@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from .._mapping.kinds import BOOL, TEXT
 from .applier import APPLIED, FAILED, REJECTED, Applier, Outcome
-from .columns import BOOL, TEXT
 from .problems import Problems
 from .setting import Setting
 from .status import SettingsOrigin

@@ -100,10 +100,19 @@ class Node:
         self._settings: dict[str, Setting[Any]] = {}
         self._publisher: Publisher | None = None
 
-    def table(self, name: str, provider: Callable[[], Iterable[object]], *, row: type | None = None) -> Self:
-        """Publishes the dataclasses, named tuples or dicts that `provider` returns as `cluster_NAME`.
+    def table(
+        self,
+        name: str,
+        provider: Callable[[], Iterable[object]],
+        *,
+        row: type | None = None,
+        types: Mapping[str, str] | None = None,
+    ) -> Self:
+        """Publishes the rows that `provider` returns as `cluster_NAME`.
 
-        The columns come from `row`, from an annotation such as `-> list[Queue]`, or else from the rows.
+        Rows are dataclasses, named tuples, dicts, attrs instances or pydantic models. The columns come from `row`, from
+        an annotation such as `-> list[Queue]`, or else from the rows. `types` overrides the SQL types of some columns,
+        as in `{"price": "DOUBLE"}`.
         """
         self._check_stopped()
         check_name("table", name)
@@ -113,7 +122,7 @@ class Node:
             raise ProgrammingError(f"table {name} is already registered")
         if len(self._tables) == TABLES_MAX:
             raise ProgrammingError(f"cannot register table {name}; the limit is {TABLES_MAX} tables")
-        self._tables[name] = Table(name, provider, row)
+        self._tables[name] = Table(name, provider, row, types)
         return self
 
     def setting(self, key: str, setting: Setting[Any]) -> Self:

@@ -8,7 +8,7 @@ import time
 from contextlib import suppress
 from datetime import UTC, datetime
 
-from .columns import FLOAT64, TEXT, TIMESTAMP, UINT64
+from .._mapping.kinds import FLOAT64, TEXT, TIMESTAMP, UINT64
 from .host import Host, percent
 from .system import Bound, count_open_files, read_bounds, read_process, read_text
 

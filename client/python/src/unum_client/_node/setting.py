@@ -10,7 +10,7 @@ from datetime import timedelta
 from enum import Enum
 from typing import Any, Generic, TypeVar
 
-from .._records import enum_text
+from .._mapping.kinds import enum_text
 from ..errors import ProgrammingError
 from .problems import describe
 from .secret import MASK, looks_secret

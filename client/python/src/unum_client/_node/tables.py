@@ -12,9 +12,10 @@ from itertools import chain, islice
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from .._records import fields_of, is_record
+from .._mapping.columns import ColumnType, declared_type, encode_column, field_type
+from .._mapping.models import is_model
+from .._mapping.records import is_record, published_annotations, values_of
 from ..errors import DataError, ProgrammingError
-from .columns import encode_column, kind_of
 
 COLUMNS_MAX = 512
 RESERVED_COLUMNS = ("node_type", "node_id", "collected_at", "received_at", "revision")
@@ -65,13 +66,19 @@ class Table:
         name: str,
         provider: Callable[[], Iterable[object]],
         row: type | None = None,
+        types: Mapping[str, str] | None = None,
         columns: Mapping[str, str] | None = None,
     ) -> None:
         if not callable(provider) or inspect.iscoroutinefunction(provider) or inspect.isasyncgenfunction(provider):
             raise ProgrammingError(f"the provider of {name} must be a synchronous function, such as lambda: rows")
         self.name, self._provider = name, provider
-        row = row or _annotated_row(provider)
-        self._declared: Mapping[str, str | None] | None = _columns_of(row) if row else columns
+        self._declared = _declared_types({} if types is None else types)
+        # None while the rows must show the columns.
+        self._fixed: Mapping[str, ColumnType] | None = None
+        if columns:
+            self._fixed = {column: ColumnType(data_type) for column, data_type in columns.items()}
+        elif row := row or _annotated_row(provider):
+            self._fixed = _columns_of(row, self._declared)
         # The types in the last snapshot, for columns that have no value to show theirs.
         self._last: dict[str, str] = {}
 
@@ -79,9 +86,12 @@ class Table:
         """Returns None while the table is empty and its columns are unknown."""
         collected_at_us = time.time_ns() // 1000
         rows = self._rows()
+        if self._fixed is None and rows and is_record(type(rows[0])):
+            self._fixed = _columns_of(type(rows[0]), self._declared)
+        rows = _readable(rows)
         types, columns = {}, []
-        for name, declared in self._columns(rows).items():
-            data_type, values = encode_column(name, declared, _values(rows, name))
+        for name, column_type in (self._fixed or self._columns_in(rows)).items():
+            data_type, values = encode_column(name, column_type, _values(rows, name))
             if data_type := data_type or self._last.get(name):
                 types[name] = data_type
                 columns.append(values)
@@ -110,19 +120,34 @@ class Table:
         rows = list(islice(result, TABLE_ROWS_MAX + 1))
         if len(rows) > TABLE_ROWS_MAX:
             raise DataError(f"the provider returned over {TABLE_ROWS_MAX:,} rows; return fewer")
-        for cls in set(map(type, rows)):
-            if not issubclass(cls, Mapping) and not is_record(cls):
-                raise DataError(f"a row is a {cls.__name__}; return dataclasses, named tuples or dicts")
         return rows
 
-    def _columns(self, rows: Sequence[Any]) -> Mapping[str, str | None]:
-        if self._declared is None and rows and is_record(type(rows[0])):
-            self._declared = _columns_of(type(rows[0]))
-        if self._declared is not None:
-            return self._declared
-        names = dict.fromkeys(chain.from_iterable(rows))
-        _check_columns(names)
-        return names
+    def _columns_in(self, rows: Sequence[Mapping[str, object]]) -> Mapping[str, ColumnType]:
+        if not rows:
+            return {}
+        columns = dict.fromkeys(chain.from_iterable(rows), ColumnType()) | self._declared
+        _check_columns(columns)
+        return columns
+
+
+def _readable(rows: list[Any]) -> list[Any]:
+    """Checks the rows' classes, and replaces each model with its dump."""
+    classes = set(map(type, rows))
+    for cls in classes:
+        if not issubclass(cls, Mapping) and not is_record(cls):
+            remedy = "return dataclasses, named tuples, dicts, attrs instances or pydantic models"
+            raise DataError(f"a row is a {cls.__name__}; {remedy}")
+    if not any(map(is_model, classes)):
+        return rows
+    dumps = []
+    for number, row in enumerate(rows, 1):
+        try:
+            dumps.append(values_of(row) if is_model(type(row)) else row)
+        except ValueError as error:
+            raise DataError(f"row {number}: {error}") from error
+        if not isinstance(dumps[-1], Mapping):
+            raise DataError(f"row {number}: a {type(row).__name__} is neither a dict nor a model that dumps to one")
+    return dumps
 
 
 def _annotated_row(provider: Callable[..., object]) -> type | None:
@@ -135,14 +160,28 @@ def _annotated_row(provider: Callable[..., object]) -> type | None:
     return arguments[0] if arguments and is_record(arguments[0]) else None
 
 
-def _columns_of(row: type) -> dict[str, str | None]:
-    fields = fields_of(row)
+def _declared_types(types: Mapping[str, str]) -> dict[str, ColumnType]:
+    if not isinstance(types, Mapping):
+        raise ProgrammingError(f'types is a {type(types).__name__}; pass a dict, such as {{"price": "DOUBLE"}}')
+    _check_columns(types)
+    return {name: declared_type(name, sql_name) for name, sql_name in types.items()}
+
+
+def _columns_of(row: type, declared: Mapping[str, ColumnType]) -> dict[str, ColumnType] | None:
+    fields = published_annotations(row)
+    if fields is None:
+        return None
     _check_columns(fields)
     if not fields:
         raise ProgrammingError(f"{row.__name__} has no fields; annotate one for each column")
+    if unknown := sorted(declared.keys() - fields.keys()):
+        raise ProgrammingError(f"types names {unknown[0]}, but the columns of {row.__name__} are {', '.join(fields)}")
     try:
-        return {name: None if cls is object else kind_of(name, cls).data_type for name, (cls, _) in fields.items()}
-    except DataError as error:
+        return {
+            name: field_type(name, annotation, declared.get(name), is_in_model=is_model(row))
+            for name, annotation in fields.items()
+        }
+    except ProgrammingError as error:
         raise ProgrammingError(f"{row.__name__}: {error}") from None
 
 

@@ -1,0 +1,120 @@
+"""Encodes the rows of `Client.push` and the parameters of statements. The server infers their types from the JSON."""
+
+import inspect
+import io
+import json
+import logging
+import math
+from collections.abc import Iterable, Mapping
+from dataclasses import is_dataclass
+from datetime import timedelta
+from decimal import Decimal
+from enum import Enum
+from typing import Any
+
+from ..errors import DataError
+from . import kinds, models, records
+
+_LOG = logging.getLogger("unum_client")
+_ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False)
+_NOT_FINITE = "the number is not finite; pass None instead of NaN or infinity"
+
+
+def encode(value: object) -> bytes:
+    """Encodes the lists, dicts and scalars of JSON."""
+    try:
+        return _ENCODER.encode(value).encode()
+    except (TypeError, ValueError) as error:
+        raise DataError(f"cannot send a value: {error}") from None
+
+
+def to_parameters(values: Iterable[object]) -> list[object]:
+    try:
+        return list(map(_to_parameter, values))
+    except kinds.VALUE_ERRORS as error:
+        raise DataError(f"cannot send a value: {error}") from None
+
+
+def _to_parameter(value: object) -> object:
+    cls: type = type(value)
+    if isinstance(value, timedelta) or kinds.is_numpy(cls, "timedelta64"):
+        # As a number or a string, a duration would make NOW() - ? subtract from the digits of the time.
+        remedy = "pass value.total_seconds(), and to shift a time write NOW() - INTERVAL ? SECOND"
+        raise TypeError(f"{cls.__name__} is not supported; {remedy}")
+    if models.is_secret(cls):
+        raise TypeError(f"{cls.__name__} would be sent masked; pass value.get_secret_value()")
+    plain = _to_value(value)
+    if _is_nan(value):
+        raise ValueError(_NOT_FINITE)
+    return kinds.to_text(plain) if isinstance(plain, list | dict) else plain
+
+
+def _to_value(value: Any) -> object:
+    """Like `to_plain`, but refuses what a whole column or parameter would silently lose."""
+    if isinstance(value, bytes | bytearray | memoryview):
+        remedy = "pass value.decode() for text, or pass value.hex() and use UNHEX in SQL"
+        raise TypeError(f"{type(value).__name__} is not supported; {remedy}")
+    plain = kinds.to_plain(value)
+    if plain is None and _is_number(value) and not _is_nan(value):
+        raise ValueError(_NOT_FINITE)
+    return plain
+
+
+def _is_number(value: object) -> bool:
+    return isinstance(value, Decimal) or kinds.kind_of(type(value)).data_type == kinds.FLOAT64
+
+
+def _is_nan(value: Any) -> bool:
+    return not isinstance(value, Enum | timedelta) and _is_number(value) and math.isnan(value)
+
+
+def _as_mapping(row: Any) -> Mapping[str, object]:
+    if is_dataclass(row) and not isinstance(row, type):
+        row = records.values_of(row)
+    elif not isinstance(row, Mapping) and hasattr(row, "_asdict"):
+        row = row._asdict()
+    elif not isinstance(row, Mapping) and records.is_object_with_fields(type(row)):
+        row = records.values_of(row)
+    if not isinstance(row, Mapping):
+        remedy = 'pass a flat list of dicts, as in [{"ok": 1}]; to name values, use dict(zip(names, row))'
+        if isinstance(row, str | bytes):
+            remedy = 'pass the dicts without json.dumps, or all lines as one text with "\\n".join(rows)'
+        raise DataError(f"a row must be a mapping, not {type(row).__name__}; {remedy}")
+    return row
+
+
+def _encode_row(number: int, row: object, decimals: set[str]) -> bytes:
+    """Adds the names of the row's `Decimal` values to `decimals`."""
+    try:
+        values = dict(row if type(row) is dict else _as_mapping(row))
+    except ValueError as error:
+        raise DataError(f"cannot send row {number}: {error}") from error
+    for name, value in values.items():
+        if type(value) in kinds.JSON_SCALARS or (type(value) is float and math.isfinite(value)):
+            continue
+        if isinstance(value, Decimal):
+            decimals.add(str(name))
+        try:
+            values[name] = _to_value(value)
+        except kinds.VALUE_ERRORS as error:
+            raise DataError(f"cannot send a value: row {number}, column {name}: {error}") from None
+    return encode(values)
+
+
+def encode_rows(rows: Iterable[object], *, has_schema: bool) -> bytes:
+    """Encodes rows as a JSON array with one row per line, so that an error's line number is the row number."""
+    if isinstance(rows, Mapping):
+        raise DataError('rows is a single dict; pass a list of dicts, one per row, as in [{"ok": 1}]')
+    if isinstance(rows, io.IOBase):
+        raise DataError("rows is an open file; pass its contents with file.read(), after file.seek(0) if you wrote it")
+    if inspect.isgenerator(rows) and inspect.getgeneratorstate(rows) == inspect.GEN_CLOSED:
+        raise DataError("rows is a generator that was already consumed; store its rows in a list, and pass that")
+    if hasattr(rows, "to_csv"):
+        remedy = "pass rows.to_csv(index=False), after reset_index() if the index holds data such as times"
+        raise DataError(f"rows is a {type(rows).__name__}; {remedy}")
+    decimals: set[str] = set()
+    lines = [_encode_row(number, row, decimals) for number, row in enumerate(rows, 1)]
+    if decimals and not has_schema:
+        remedy = "pass float(value), or declare the types with schema="
+        _LOG.warning("Decimal values in %s are sent as text and sort as text; %s", ", ".join(sorted(decimals)), remedy)
+    return b"[" + b",\n".join(lines) + b"]"

@@ -1,0 +1,264 @@
+"""Nested values, declared types and other libraries' scalars, on a real replica."""
+
+import math
+import subprocess
+import sys
+from collections import Counter, defaultdict, deque
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, make_dataclass
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from enum import Enum, Flag, IntEnum
+from http import HTTPStatus
+from ipaddress import IPv4Network
+from typing import Any, Literal, NamedTuple, TypedDict
+from uuid import UUID
+
+import attrs
+import numpy
+import pandas
+import pytest
+from support import PACKAGE, select
+from typing_extensions import TypeAliasType
+
+from unum_client import DataError, ProgrammingError
+
+Level = IntEnum("Level", {"LOW": 0, "HIGH": 1})
+Access = Flag("Access", ["READ", "WRITE"])
+Size = Enum("Size", {"SMALL": (1, 2)})
+
+NOON = datetime.fromisoformat("2026-01-31 12:00")
+KEY = "00000000-0000-0000-0000-000000000007"
+
+
+class Point(NamedTuple):
+    x: int
+    y: Decimal
+
+
+class Span(TypedDict):
+    start: datetime
+
+
+@dataclass
+class Tree:
+    children: list["Tree"]
+
+
+@dataclass
+class Cat:
+    kind: Literal["cat"]
+
+
+@dataclass
+class Dog:
+    kind: Literal["dog"]
+
+
+@attrs.define
+class Lease:
+    _holder: str
+    until: datetime
+    renewals: list[timedelta] = attrs.Factory(list)
+
+
+def row_of(annotation):
+    return make_dataclass("Row", [("v", annotation)])
+
+
+@pytest.fixture
+def publish(client, new_node, name):
+    """Publishes rows, and returns the result of their column `v`."""
+
+    def run(rows, **options):
+        node = new_node().table(name, lambda: rows, **options).start()
+        node.push_now()
+        assert node.status().table_errors == {}
+        return client.query(f"SELECT v FROM cluster_{name}")
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "text"),
+    [
+        (list[str], ["a", "é\n"], r'["a","é\n"]'),
+        (list[int] | None, [], "[]"),
+        (tuple[int, UUID], (1, UUID(KEY)), f'[1,"{KEY}"]'),
+        (tuple[date, ...], (date(2026, 1, 31),) * 2, '["2026-01-31","2026-01-31"]'),
+        (frozenset[int], frozenset({16, 9, 8}), "[8,9,16]"),
+        (set, {(1, 2), "a"}, '["a",[1,2]]'),
+        (deque[time], deque([time(12, 30)]), '["12:30:00"]'),
+        (Sequence[bytes], [b"\0\xff"], '["AP8="]'),
+        (list[Level | None], [Level.LOW, None], "[0,null]"),
+        (list[Size], [Size.SMALL], "[[1,2]]"),
+        (dict[int, timedelta], {7: timedelta(seconds=1.5), 10: timedelta()}, '{"10":0.0,"7":1.5}'),
+        (Mapping[UUID, Decimal], {UUID(KEY): Decimal("1.10")}, f'{{"{KEY}":"1.10"}}'),
+        (dict[Level, bool], {Level.LOW: True}, '{"0":true}'),
+        (Counter[tuple[str, int]], Counter({("a", 1): 2}), r'{"[\"a\",1]":2}'),
+        (defaultdict[str, Any], defaultdict(None, a=[{"b": None}]), '{"a":[{"b":null}]}'),
+        (Point, Point(1, Decimal(2)), '[1,"2"]'),
+        (Span, {"start": NOON}, '{"start":"2026-01-31 12:00:00"}'),
+        (Tree, Tree([Tree([])]), '{"children":[{"children":[]}]}'),
+        (Cat | Dog, Dog("dog"), '{"kind":"dog"}'),
+        (Lease, Lease("a", NOON), '{"_holder":"a","renewals":[],"until":"2026-01-31 12:00:00"}'),
+        (TypeAliasType("Levels", list[Level]), [Level.HIGH], "[1]"),
+    ],
+)
+def test_nested_value_is_the_same_json_everywhere_and_decodes(client, publish, name, annotation, value, text):
+    row = row_of(annotation)
+    client.push(f"{name}/pushed", f"{name}_2", [row(value)])
+    pushed = client.query(f"SELECT v FROM cluster_{name}_2")
+    for result in publish([row(value)]), pushed, client.query("SELECT ? AS v", [value]):
+        assert (result.columns, result.rows) == ([("v", "TEXT")], [{"v": text}])
+        [decoded] = result.decode(row)
+        assert (type(decoded.v), decoded.v) == (type(value), value)
+
+
+def test_sql_filters_on_nested_values(client, publish, name):
+    late = datetime.fromisoformat("2026-01-31 13:00+02:00")
+    publish([{"n": 1, "v": {"tags": {"b", "a"}, "at": NOON}}, {"n": 2, "v": {"tags": ["c"], "at": late, "raw": b"x"}}])
+    for condition, parameters, expected in [
+        ("v->>'$.tags[0]' = 'a'", [], 1),
+        ("JSON_CONTAINS(v, ?)", [{"tags": ["c"]}], 2),
+        ("n MEMBER OF (?)", [{2, 3}], 2),
+        ("v->>'$.at' < ?", [NOON], 2),
+        ("FROM_BASE64(v->>'$.raw') = ?", [b"x"], 2),
+    ]:
+        assert select(client, f"SELECT n FROM cluster_{name} WHERE {condition}", *parameters) == [(expected,)]
+
+
+def test_collection_is_refused_only_as_the_list_of_in(client):
+    with pytest.raises(ProgrammingError, match="MEMBER OF"):
+        client.query("SELECT ?, '?', 1 not in ( ? )", [b"", [1, 2]])
+    assert select(client, "SELECT 1 IN (?), JSON_LENGTH(?), ' IN (?)'", 1, [1, 2]) == [(1, 2, " IN (?)")]
+
+
+def test_nested_numbers_that_are_not_finite_are_null(publish):
+    result = publish([{"v": [math.nan, -math.inf, Decimal("NaN"), numpy.float32("inf"), pandas.NA, 0.5]}])
+    assert result.rows == [{"v": "[null,null,null,null,null,0.5]"}]
+    assert repr(result.decode(row_of(list[float]))[0].v) == "[nan, nan, nan, nan, nan, 0.5]"
+
+
+def test_attrs_instances_are_rows(client, new_node, name):
+    rows = [Lease("a", NOON, [timedelta(seconds=2)])]
+    new_node().table(name, lambda: rows).start().push_now()
+    client.push(f"{name}/pushed", f"{name}_2", rows)
+    for table in name, f"{name}_2":
+        assert client.query(f"SELECT * FROM cluster_{table}").decode(Lease) == rows
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "declared", "sql_type", "stored"),
+    [
+        (Decimal, Decimal("9.50"), "DOUBLE", "DOUBLE", 9.5),
+        (Decimal, Decimal(100), "bigint", "BIGINT", 100),
+        (Level, Level.LOW, "BIGINT", "BIGINT", 0),
+        (Level, Level.HIGH, "BOOLEAN", "BOOLEAN", True),
+        (Access, Access.READ | Access.WRITE, "BIGINT UNSIGNED", "BIGINT UNSIGNED", 3),
+        (timedelta, timedelta(minutes=1), "BIGINT", "BIGINT", 60),
+        (bool, True, "BIGINT", "BIGINT", 1),
+        (date, date(2026, 1, 31), "TIMESTAMP", "DATETIME(6)", datetime.fromisoformat("2026-01-31")),
+        (str, "2026-01-31T12:00:00+00:00", "TIMESTAMP", "DATETIME(6)", NOON),
+        (datetime, NOON, "TEXT", "TEXT", "2026-01-31 12:00:00"),
+        (str, "é", "BLOB", "BLOB", b"\xc3\xa9"),
+        (Decimal | None, None, "DOUBLE", "DOUBLE", None),
+        (int, HTTPStatus.OK, None, "BIGINT", 200),
+        (int, numpy.float64(3), None, "BIGINT", 3),
+        (float, Decimal("0.5"), None, "DOUBLE", 0.5),
+        (bool, numpy.True_, None, "BOOLEAN", True),
+        (numpy.bool_, numpy.False_, None, "BOOLEAN", False),
+        (numpy.float32, numpy.float32(0.5), None, "DOUBLE", 0.5),
+        (datetime, numpy.datetime64("2026-01-31T12:00"), None, "DATETIME(6)", NOON),
+        (Level, Level.LOW, None, "TEXT", "LOW"),
+        (Access, Access.READ | Access.WRITE, None, "TEXT", "READ|WRITE"),
+        (Access, Access(0), None, "TEXT", None),
+        (time, time(12, 30), None, "TEXT", "12:30:00"),
+        (IPv4Network, IPv4Network("10.0.0.0/8"), None, "TEXT", "10.0.0.0/8"),
+    ],
+)
+def test_scalar_gets_its_column_type_and_decodes(publish, annotation, value, declared, sql_type, stored):
+    row = row_of(annotation)
+    result = publish([row(value)], types={"v": declared} if declared else None)
+    assert (result.columns, repr(result[0]["v"])) == ([("v", sql_type)], repr(stored))
+    assert result.decode(row) == [row(value)]
+
+
+@pytest.mark.parametrize(
+    ("values", "declared", "stored"),
+    [
+        ([HTTPStatus.OK, 404, math.nan, pandas.NA], "BIGINT", [200, 404, None, None]),
+        (["2026-01-31T14:00+02:00", NOON, numpy.datetime64(NOON, "ns")], "TIMESTAMP", [NOON] * 3),
+        ([pandas.NaT, numpy.datetime64("NaT")], "TIMESTAMP", [None, None]),
+        ([9, "a", True, numpy.arange(4).reshape(2, 2)], "TEXT", ["9", "a", "true", "[[0,1],[2,3]]"]),
+        ([numpy.timedelta64(1500, "ms"), Decimal("NaN")], "DOUBLE", [1.5, None]),
+        ([None], "BLOB", [None]),
+    ],
+)
+def test_declared_type_unites_the_values_of_dicts(publish, values, declared, stored):
+    result = publish([{"v": value} for value in values], types={"v": declared})
+    assert result.columns == [("v", declared.replace("TIMESTAMP", "DATETIME(6)"))]
+    assert Counter(row["v"] for row in result) == Counter(stored)
+
+
+def cycle():
+    tree = Tree([])
+    tree.children += [tree, tree]
+    return tree
+
+
+@pytest.mark.parametrize(
+    ("good", "bad", "declared", "cause"),
+    [
+        ([1], [1j], None, "complex is not supported"),
+        ([1], cycle(), None, "the value contains itself, or is nested more than 128 levels deep"),
+        ({}, {1: 1, "1": 2}, None, "two keys of a dict have the same text"),
+        (1, "1", None, "the value is of type str, but an earlier one of type int"),
+        (1, 1j, None, "complex is not supported"),
+        (0.5, 10**400, None, "int too large to convert to float"),
+        (1, Decimal("1.5"), "BIGINT", "the number is not an integer"),
+        (1, 2**63, "BIGINT", "the integer does not fit in BIGINT;"),
+        (1, -1, "BIGINT UNSIGNED", "the integer does not fit in BIGINT UNSIGNED"),
+        (1, 2, "BOOLEAN", "the number is neither 0 nor 1"),
+        (1, "1", "DOUBLE", "cannot store str as DOUBLE"),
+        (NOON, "noon", "TIMESTAMP", "the string is not an ISO 8601 time"),
+    ],
+    ids=lambda value: type(value).__name__,
+)
+def test_bad_value_makes_only_its_table_stale_and_is_located(client, new_node, name, good, bad, declared, cause):
+    rows = [{"v": good}, {"v": None}]
+    node = new_node().table(name, lambda: rows, types={"v": declared} if declared else None)
+    node.table(f"{name}_2", lambda: [{"n": 1}]).start().push_now()
+    rows += [{"v": bad}, {"v": good}]
+    node.push_now()
+    assert node.status().table_errors.keys() == {name}
+    assert f"row 3, column v: {cause}" in node.status().table_errors[name]
+    assert select(client, f"SELECT status FROM cluster_{name}") == [("stale",)] * 2
+    assert select(client, f"SELECT status FROM cluster_{name}_2") == [("up",)]
+
+
+def test_bad_value_of_a_push_or_parameter_is_an_error(client, name):
+    with pytest.raises(DataError, match="row 2, column v: the value contains itself"):
+        client.push(f"{name}/a", name, [{"v": 1}, {"v": cycle()}])
+    with pytest.raises(DataError, match="the value contains itself"):
+        client.query("SELECT ?", [cycle()])
+
+
+@pytest.mark.parametrize(
+    ("annotation", "text", "cause"),
+    [
+        (list[int], "oops", "str is not list"),
+        (list[int], '["1"]', "str is not int"),
+        (list[int], "[null]", "null is not int"),
+        (Tree, "{}", "the object has no key children for Tree"),
+        (list[Cat | Dog], "[1]", "fits no member"),
+    ],
+)
+def test_json_that_does_not_fit_its_field_is_an_error(client, annotation, text, cause):
+    with pytest.raises(DataError, match=f"in column v to .*{cause}"):
+        client.query("SELECT ? AS v", [text]).decode(row_of(annotation))
+
+
+def test_package_imports_none_of_the_libraries_that_it_recognizes():
+    code = "import sys, unum_client; assert not {'attr', 'numpy', 'pandas', 'pydantic'} & sys.modules.keys()"
+    subprocess.run([sys.executable, "-Bc", code], cwd=PACKAGE / "src", check=True)
