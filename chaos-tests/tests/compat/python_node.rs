@@ -36,6 +36,15 @@ async fn publishes_tables_and_applies_settings() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
+async fn maps_python_types_to_columns_and_back() -> anyhow::Result<()> {
+    if skip_unless(&["python3", "-c", "import attrs, fastapi, httpx, numpy, pandas, pydantic, uvicorn"]) {
+        return Ok(());
+    }
+    run_over_tls(&["test_mapping.py", "test_released_mapping.py", "test_pydantic.py", "test_fastapi.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn survives_crashes_and_forks() -> anyhow::Result<()> {
     run_over_tls(&["test_processes.py"]).await
 }

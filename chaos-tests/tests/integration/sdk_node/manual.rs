@@ -16,6 +16,7 @@ const EXAMPLES: &[&str] = &[
     "client/python/examples/gunicorn.conf.py",
     "client/python/examples/asgi_service.py",
     "client/python/examples/celery_service.py",
+    "client/python/examples/fastapi_service.py",
     "client/python/examples/django_service/__init__.py",
     "client/python/examples/django_service/settings.py",
     "client/python/examples/django_service/unum.py",
