@@ -1,6 +1,6 @@
 // POST /v1/query.
 
-import { request, type ApiError, type Diagnostic } from './http';
+import { ApiError, request, type Diagnostic } from './http';
 
 const TIMEOUT_MS = 30_000;
 
@@ -46,7 +46,10 @@ export const isText = (column: ResultColumn) => column.type === 'TEXT';
 export const isTime = (column: ResultColumn) => /^(DATE|TIMESTAMP)/.test(column.type);
 
 const UNKNOWN_COLUMN = 1054;
-const UNKNOWN_TABLE = 1146;
+export const UNKNOWN_TABLE = 1146;
+
+/** The error of a query that was not sent, because its table does not exist. */
+export const unknownTable = (table: string) => new ApiError(`unknown table ${table}`, 0, UNKNOWN_TABLE);
 
 /** Whether a query failed because no node has pushed its table or column. */
 export function isMissingData(error: ApiError): boolean {

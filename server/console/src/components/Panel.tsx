@@ -33,6 +33,8 @@ export interface PanelProps<Row> extends ResultProps<Row>, Omit<CardProps, 'chil
   extras?: QueryState<unknown>[];
   /** The query's LIMIT. The panel says when it is reached. */
   limit?: number;
+  /** Controls that need a row of their own. */
+  controls?: ComponentChildren;
   /** A caveat, such as that the panel cannot move into the past. */
   note?: ComponentChildren;
   footnote?: ComponentChildren;
@@ -41,7 +43,7 @@ export interface PanelProps<Row> extends ResultProps<Row>, Omit<CardProps, 'chil
 }
 
 export function Panel<Row>(props: PanelProps<Row>) {
-  const { title, subtitle, tools, query, extras = [], limit, note, footnote, table } = props;
+  const { title, subtitle, tools, controls, query, extras = [], limit, note, footnote, table } = props;
   const connection = useConnection();
   const queries = [query, ...extras];
   const staleSinceMs = (query.error ?? connection.error) && query.receivedAtMs;
@@ -68,6 +70,7 @@ export function Panel<Row>(props: PanelProps<Row>) {
         </>
       }
     >
+      {controls && <div class="card-controls">{controls}</div>}
       {note && <Notice tone="neutral">{note}</Notice>}
       {query.answer && query.error && !connection.error && (
         <Notice tone="warning">The last refresh failed: {query.error.message}</Notice>

@@ -45,6 +45,15 @@ export function FilterInput({ label, value, onChange }: InputProps) {
   );
 }
 
+/** A chosen value, which a click removes. */
+export function Chip({ name, onRemove }: { name: string; onRemove: () => void }) {
+  return (
+    <button type="button" class="small chip" aria-label={`Remove ${name}`} onClick={onRemove}>
+      <bdi>{name}</bdi> ×
+    </button>
+  );
+}
+
 interface NodeSelectProps extends InputProps {
   /** The label of the empty selection. */
   none: string;
@@ -55,7 +64,8 @@ interface NodeSelectProps extends InputProps {
 /** Selects `type` or `type/id`. */
 export function NodeSelect({ label, none, types = [], value, onChange }: NodeSelectProps) {
   const { answer } = useQuery<NodeKey>(
-    sql`SELECT node_type, id AS node_id FROM ${useTime().table(sql`nodes`)} ORDER BY node_type, id LIMIT ${NODES_MAX}`,
+    sql`SELECT node_type, id AS node_id FROM ${useTime().nodes} WHERE status <> 'removed'
+ORDER BY node_type, id LIMIT ${NODES_MAX}`,
     { once: true },
   );
   const nodes = answer?.rows ?? [];

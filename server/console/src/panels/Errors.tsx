@@ -4,6 +4,7 @@ import { LongText, StatementLink } from '../components/cells';
 import { numberColumn, textColumn, type Column } from '../components/DataTable';
 import { TablePanel } from '../components/TablePanel';
 import { nodeCondition } from '../sql/nodes';
+import { historyOf } from '../sql/pushed';
 import { sql, type Sql } from '../sql/template';
 import { useSampleRange } from '../state/sampleRange';
 import { useScope } from '../state/scope';
@@ -36,7 +37,7 @@ export function Errors({ statement = sql`TRUE` }: { statement?: Sql }) {
   const query = useQuery<Row>(sql`
 SELECT code, user, digest, MIN(digest_text) AS statement, MIN(COALESCE(message, error_name)) AS message,
   SUM(error_count) AS errors
-FROM totals('database_errors', ${range.first}, ${range.last})
+FROM totals(${historyOf('database_errors')}, ${range.first}, ${range.last})
 WHERE ${nodeCondition(useScope().nodes)} AND ${statement} AND error_count > 0
 GROUP BY code, user, digest ORDER BY errors DESC LIMIT ${ERRORS_MAX}`);
   return (

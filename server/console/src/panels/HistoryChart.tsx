@@ -26,7 +26,8 @@ export interface LineChart<Row> extends Pick<PlotProps, 'format' | 'max' | 'limi
   lines: Record<string, (row: Row) => Value | undefined>;
 }
 
-interface Props<Row> extends LineChart<Row>, Pick<PanelProps<Row>, 'tools' | 'extras' | 'footnote'> {
+interface Props<Row>
+  extends LineChart<Row>, Pick<PanelProps<Row>, 'tools' | 'controls' | 'note' | 'extras' | 'footnote'> {
   /** Returns one row per bucket. */
   query: QueryState<Row>;
   table?: string;
@@ -38,7 +39,7 @@ export const linesWithData = <Row,>({ lines }: LineChart<Row>, rows: Row[] = [])
 
 export function HistoryChart<Row extends Bucket>(props: Props<Row>) {
   const { title, subtitle, query, table, empty = 'No data in this range.', format, max, limit } = props;
-  const { tools, extras, footnote } = props;
+  const { tools, controls, note, extras, footnote } = props;
   const range = useSampleRange();
   const { gapsMs } = useScope();
   return (
@@ -49,7 +50,7 @@ export function HistoryChart<Row extends Bucket>(props: Props<Row>) {
       table={table}
       empty={empty}
       missing={empty}
-      {...{ tools, extras, footnote }}
+      {...{ tools, controls, note, extras, footnote }}
     >
       {(rows) => {
         const points = linesWithData(props, rows).flatMap(([series, value]) =>

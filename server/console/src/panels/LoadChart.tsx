@@ -6,6 +6,7 @@ import { Panel } from '../components/Panel';
 import { TimeChart } from '../components/TimeChart';
 import { formatLoad } from '../lib/format';
 import { nodeCondition } from '../sql/nodes';
+import { clusterTable } from '../sql/pushed';
 import { onlyIf, sql, type Sql } from '../sql/template';
 import { SPLITS, useLoad } from '../state/load';
 import { href, useChoice } from '../state/route';
@@ -24,8 +25,8 @@ function useCpus(nodes: string) {
     sql`
 SELECT IF(COUNT(*) = COUNT(cpus), SUM(cpus), NULL) AS cpus FROM (
   SELECT LEAST(SUM(COALESCE(cpu_limit, cores * 1e0)), MAX(cores)) AS cpus
-  FROM ${time.table(sql`cluster_node_info`)} i
-  JOIN (SELECT DISTINCT node_type, node_id FROM ${time.table(sql`cluster_sources`)}
+  FROM ${time.table('node_info')} i
+  JOIN (SELECT DISTINCT node_type, node_id FROM ${time.table('sources')}
     WHERE ${nodeCondition(nodes)} AND kind IN ('mysql', 'postgres') AND node_type <> 'tidb_cluster') s
     ON s.node_type = i.node_type AND s.node_id = i.node_id
   GROUP BY COALESCE(hostname, i.node_id), ip
@@ -45,7 +46,7 @@ export function LoadChart({ statement, isOptional }: { statement?: Sql; isOption
   const current = useQuery<{ sessions: number | null }>(
     onlyIf(
       !isPast && !statement && !isUnsampled,
-      sql`SELECT SUM(db_time_per_second) AS sessions FROM cluster_session_samples
+      sql`SELECT SUM(db_time_per_second) AS sessions FROM ${clusterTable('session_samples')}
 WHERE ${nodeCondition(nodes)} AND status = 'up'`,
     ),
   );

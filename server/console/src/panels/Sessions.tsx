@@ -68,7 +68,7 @@ export function Sessions({ condition = sql`TRUE` }: { condition?: Sql }) {
   const [filter, setFilter] = useChoice('sessions', FILTERS, nodes.startsWith('unum') ? 'all' : 'active');
   const query = useQuery<Session>(sql`
 SELECT node_type, node_id, status, id, user, host, db, COALESCE(NULLIF(state, ''), command) AS state, time, info, digest
-FROM ${useTime().table(sql`cluster_processlist`)}
+FROM ${useTime().table('processlist')}
 WHERE ${nodeCondition(nodes)} AND id IS NOT NULL AND ${condition} AND ${filter === 'all' ? sql`TRUE` : IS_ACTIVE}
 ORDER BY ${filter === 'all' ? sql`info IS NULL,` : sql``} time DESC, id
 LIMIT ${SESSIONS_MAX}`);

@@ -5,12 +5,14 @@ import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
 import type { Session } from '../api/session';
 import { ConfirmContext, ConfirmDialog, type Confirmation } from '../components/Confirm';
 import { Empty, Notice } from '../components/messages';
+import { useCatalog } from '../state/catalog';
 import { ConnectionContext, useHeartbeat } from '../state/connection';
 import { NotesContext, useNotes } from '../state/notes';
 import { PrivilegeContext, useGrants } from '../state/privileges';
 import { useRoute } from '../state/route';
 import { parseSelection } from '../state/selection';
 import { TimeContext, useTimeWindow } from '../state/time';
+import { CatalogContext } from '../state/useQuery';
 import { useZoneSwitch } from '../state/zone';
 import { PastBanner, StaleBanner } from './banners';
 import { Notes } from './Notes';
@@ -28,6 +30,7 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
   const connection = useHeartbeat();
   const time = useTimeWindow(parseSelection(route.params));
   const hasPrivilege = useGrants(session);
+  const catalog = useCatalog(hasPrivilege);
   const [confirmation, setConfirmation] = useState<Confirmation>();
   const [toast, setToast] = useState('');
   const heading = useRef<HTMLHeadingElement>(null);
@@ -76,7 +79,9 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
                   <ErrorBoundary key={path}>
                     {page ? (
                       <NotesContext.Provider value={reportWarnings}>
-                        <page.View route={route} />
+                        <CatalogContext.Provider value={catalog}>
+                          <page.View route={route} />
+                        </CatalogContext.Provider>
                       </NotesContext.Provider>
                     ) : (
                       <Empty>This page does not exist. Choose one from the menu.</Empty>

@@ -3,6 +3,14 @@
 /** Why a query cannot run. */
 export type Obstacle = { kind: 'loading' } | { kind: 'unavailable'; message: string };
 
+/** A pushed table that a query reads: at present, in any samples, or in the sample with this ID. */
+export interface TableUse {
+  table: string;
+  at: 'present' | 'history' | number;
+  /** Whether the query needs the columns of `statements_summary` that only databases push. */
+  needsDatabase?: boolean;
+}
+
 /** A statement or a part of one. */
 export interface Sql {
   readonly text: string;
@@ -12,6 +20,8 @@ export interface Sql {
   readonly readsSamples?: boolean;
   readonly readsCurrent?: boolean;
   readonly obstacle?: Obstacle;
+  /** The query is not sent while one of these tables does not exist. */
+  readonly uses?: readonly TableUse[];
 }
 
 const ESCAPES: Record<string, string> = { "'": "''", '\\': '\\\\', '\0': '\\0', '\r': '\\r', '\n': '\\n' };
@@ -35,6 +45,7 @@ export function sql(strings: TemplateStringsArray, ...values: (Sql | string | nu
     readsSamples: parts.some((part) => part.readsSamples),
     readsCurrent: parts.some((part) => part.readsCurrent),
     obstacle: parts.find((part) => part.obstacle)?.obstacle,
+    uses: parts.flatMap((part) => part.uses ?? []),
   };
 }
 

@@ -4,6 +4,7 @@ import { isDenied, isMissingData } from '../api/query';
 import { nodesWithout, type Capability, type DatabaseSource } from '../lib/capabilities';
 import { withoutCode } from '../lib/warnings';
 import { nodeCondition } from '../sql/nodes';
+import { clusterTable } from '../sql/pushed';
 import { onlyIf, sql } from '../sql/template';
 import { NODES_MAX } from './nodes';
 import { useWarnings } from './notes';
@@ -30,7 +31,7 @@ WHERE table_schema = 'unum' AND table_name = 'cluster_sources' AND column_name =
   const sources = useQuery<DatabaseSource>(
     onlyIf(
       hasColumn,
-      sql`SELECT node_type, node_id, kind, capabilities FROM cluster_sources
+      sql`SELECT node_type, node_id, kind, capabilities FROM ${clusterTable('sources')}
 WHERE ${nodeCondition(nodes)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT ${NODES_MAX}`,
     ),
     { pollMs: 10_000 },

@@ -7,6 +7,7 @@ import { groupBy } from '../lib/group';
 import { OTHER_COLOR, stackLoad, WAIT_CLASSES, waitClass, type LoadRow } from '../lib/load';
 import { chooseSeries, type ChartData } from '../lib/series';
 import { nodeCondition } from '../sql/nodes';
+import { DATABASE_STATEMENTS, historyOf } from '../sql/pushed';
 import { list, onlyIf, sql, transient, type Sql } from '../sql/template';
 import { href, statementPath } from './route';
 import { useSampleRange } from './sampleRange';
@@ -54,9 +55,9 @@ export function useLoad(nodes: string, split: Split, statement?: Sql) {
   // A node that was never seen active has readings, but no totals.
   const readings = sql`UNION ALL
 SELECT MAX(sampled_at), NULL, NULL, MAX(interval_s) * 0, NULL
-FROM readings('session_samples', ${first}, ${last}) WHERE ${onNodes} AND sample_id > ${first} GROUP BY sample_id`;
+FROM readings(${historyOf('session_samples')}, ${first}, ${last}) WHERE ${onNodes} AND sample_id > ${first} GROUP BY sample_id`;
   const waits = useQuery<LoadRow>(sql`
-${buckets(SERIES.wait, sql`node_totals('session_samples', ${first}, ${last}, ${step})`, onNodes)}
+${buckets(SERIES.wait, sql`node_totals(${historyOf('session_samples')}, ${first}, ${last}, ${step})`, onNodes)}
 ${transient(range.isCoarse ? sql`` : readings)}`);
 
   const hasNoSamples = waits.error ? isMissingData(waits.error) : waits.answer?.rows.length === 0;
@@ -67,7 +68,7 @@ ${transient(range.isCoarse ? sql`` : readings)}`);
       sql`
 SELECT MAX(sampled_at) AS time, MIN(bucket) AS started_at, 'Completed statements' AS series,
   SUM(sum_latency / 1e9 / NULLIF(interval_s, 0)) AS value, MAX(peak_rate) / 1e9 AS peak
-FROM node_totals('statements_summary', ${first}, ${last}, ${step})
+FROM node_totals(${DATABASE_STATEMENTS}, ${first}, ${last}, ${step})
 WHERE ${onNodes} AND IS_APPLICATION(is_top_level, is_monitoring) GROUP BY sample_id`,
     ),
   );
@@ -76,8 +77,8 @@ WHERE ${onNodes} AND IS_APPLICATION(is_top_level, is_monitoring) GROUP BY sample
   const isDetailed = isRanked || statement !== undefined;
   const source = (size: Sql) =>
     split === 'node' && !statement
-      ? sql`node_totals('session_samples', ${first}, ${last}, ${size})`
-      : sql`totals('session_activity', ${first}, ${last}, ${size})`;
+      ? sql`node_totals(${historyOf('session_samples')}, ${first}, ${last}, ${size})`
+      : sql`totals(${historyOf('session_activity')}, ${first}, ${last}, ${size})`;
   const condition = sql`${onNodes} AND db_time_s > 0 AND ${statement ?? sql`TRUE`}`;
   const ranking = useQuery<{ name: string; digest: string | null; spike: number | null }>(
     onlyIf(

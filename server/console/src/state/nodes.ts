@@ -3,9 +3,10 @@
 import { useMemo } from 'preact/hooks';
 import { INCIDENT_RULE, ruleTitle } from '../lib/findings';
 import { groupBy } from '../lib/group';
+import type { Condition } from '../lib/health';
 import { nodeName, type NodeKey } from '../sql/nodes';
 import { sql } from '../sql/template';
-import { useTime } from './time';
+import { useTime, type TimeWindow } from './time';
 import { useQuery } from './useQuery';
 
 export const NODES_MAX = 20_000;
@@ -40,14 +41,10 @@ export interface NodeFindings {
   since: string;
 }
 
-export interface FleetNode extends NodeRow {
+export interface FleetNode extends NodeRow, Condition {
   findings?: NodeFindings;
-  /** Why a source of the node cannot be read. */
-  failure?: string;
   /** When the node's health last changed. A failing source does not advance `status_since`. */
   since: string | null;
-  /** Whether the node stopped pushing because it was removed from its agent. */
-  isRetired?: boolean;
   labelList: string[];
   /** The lower-case text that the filter searches. */
   searchText: string;
@@ -56,7 +53,7 @@ export interface FleetNode extends NodeRow {
 /** Labels with this prefix are Unum's own bookkeeping. */
 const INTERNAL_PREFIX = 'unum.';
 
-const RETIRED_LABEL = 'unum.retired';
+export const RETIRED_LABEL = 'unum.retired';
 
 const parseLabels = (json: string | null) => JSON.parse(json ?? '{}') as Record<string, string>;
 
@@ -66,32 +63,38 @@ export function labelList(json: string | null): string[] {
     .map(([name, value]) => `${name}=${value}`);
 }
 
+export const findingTitles = (names: string) => names.split(',').map(ruleTitle).sort().join(', ');
+
 const summarize = ({ critical, names, started_at }: FindingsRow): NodeFindings => ({
   severity: Number(critical) > 0 ? 'critical' : 'warning',
-  titles: names.split(',').map(ruleTitle).sort().join(', '),
+  titles: findingTitles(names),
   since: started_at,
 });
 
-export function useNodes() {
-  const time = useTime();
-  const query = useQuery<NodeRow>(sql`
-SELECT n.node_type, n.id AS node_id, n.status, n.status_since, n.ip, n.version, n.labels, i.cpu, i.memory, i.disk
-FROM ${time.table(sql`nodes`)} n
-LEFT JOIN ${time.table(sql`cluster_node_info`)} i ON i.node_type = n.node_type AND i.node_id = n.id
-ORDER BY n.status = 'up', n.node_type, n.id
-LIMIT ${NODES_MAX}`);
-  const sources = useQuery<SourceRow>(sql`
-SELECT node_type, node_id, source, message, last_success FROM ${time.table(sql`cluster_sources`)}
-WHERE state = 'failing'
-LIMIT ${NODES_MAX}`);
-  const findings = useQuery<FindingsRow>(sql`
+/** The active warnings and critical findings of each node. */
+export const findingsByNode = (time: TimeWindow) => sql`
 SELECT node_type, node_id, COUNT(IF(severity = 'critical', 1, NULL)) AS critical, MIN(started_at) AS started_at,
   COALESCE(GROUP_CONCAT(DISTINCT CASE WHEN rule = ${INCIDENT_RULE} THEN COALESCE(item, rule)
     WHEN incident_id IS NULL THEN rule END), MIN(rule)) AS names
 FROM inspection.findings
 WHERE node_id IS NOT NULL AND severity <> 'info' AND fired_at <= ${time.to}
   AND (resolved_at IS NULL OR resolved_at > ${time.to})
-GROUP BY node_type, node_id
+GROUP BY node_type, node_id`;
+
+/** Removed nodes come last, so the limit cuts them first. */
+export function useNodes() {
+  const time = useTime();
+  const query = useQuery<NodeRow>(sql`
+SELECT n.node_type, n.id AS node_id, n.status, n.status_since, n.ip, n.version, n.labels, i.cpu, i.memory, i.disk
+FROM ${time.nodes} n
+LEFT JOIN ${time.table('node_info')} i ON i.node_type = n.node_type AND i.node_id = n.id
+ORDER BY n.status = 'removed', n.status = 'up', n.node_type, n.id
+LIMIT ${NODES_MAX}`);
+  const sources = useQuery<SourceRow>(sql`
+SELECT node_type, node_id, source, message, last_success FROM ${time.table('sources')}
+WHERE state = 'failing'
+LIMIT ${NODES_MAX}`);
+  const findings = useQuery<FindingsRow>(sql`${findingsByNode(time)}
 LIMIT ${NODES_MAX}`);
 
   const nodes = useMemo(() => {
@@ -116,5 +119,3 @@ LIMIT ${NODES_MAX}`);
 }
 
 export type Fleet = ReturnType<typeof useNodes>;
-
-export const isHealthy = (node: FleetNode) => node.status === 'up' && !node.failure && !node.findings;

@@ -1,4 +1,4 @@
-// The user's privileges. They only decide which controls are enabled: the server authorizes every statement.
+// The user's privileges. They only enable controls and spare queries: the server authorizes every statement.
 
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
@@ -8,16 +8,18 @@ import { useConnection } from './connection';
 import { useTime } from './time';
 import { useQuery } from './useQuery';
 
-export type Privilege = 'CONFIG' | 'CONNECTION_ADMIN' | 'NODE_ADMIN' | 'PROCESS';
+export type Privilege = 'ALL' | 'SELECT ON *' | 'CONFIG' | 'CONNECTION_ADMIN' | 'NODE_ADMIN' | 'PROCESS';
 
 /** Returns undefined until the grants are known. */
-type HasPrivilege = (privilege: Privilege) => boolean | undefined;
+export type HasPrivilege = (privilege: Privilege) => boolean | undefined;
 
 export function useGrants(session: Session): HasPrivilege {
   const { answer } = useQuery<{ name: string }>(sql`
-SELECT DISTINCT privilege AS name FROM information_schema.grants
+SELECT DISTINCT IF(privilege = 'SELECT' AND granted_on = '*', 'SELECT ON *', privilege) AS name
+FROM information_schema.grants
 WHERE NOT is_role
-  AND (grantee = ${session.user ?? ''} OR grantee IN (SELECT role_name FROM information_schema.enabled_roles))`);
+  AND (grantee = ${session.user ?? ''} OR grantee IN (SELECT role_name FROM information_schema.enabled_roles))
+UNION SELECT 'ALL' FROM information_schema.enabled_roles WHERE role_name = 'admin'`);
   return (privilege) => !session.authentication || answer?.rows.some(({ name }) => [privilege, 'ALL'].includes(name));
 }
 

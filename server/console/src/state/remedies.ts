@@ -39,29 +39,24 @@ const OPTIONS = { pollMs: 30_000 };
 
 /** Optional data is listed only for a single node. */
 export function useRemedies(nodes: string): Remedy[] {
-  const { isPast, sample, table } = useTime();
+  const { table } = useTime();
   const isOneNode = nodes.includes('/');
   const { answer } = useQuery<SourceRow>(
-    sql`SELECT * FROM ${table(sql`cluster_sources`)}
+    sql`SELECT * FROM ${table('sources')}
 WHERE ${nodeCondition(nodes)} AND ${isOneNode ? sql`TRUE` : sql`state = 'partial'`} LIMIT ${NODES_MAX}`,
     OPTIONS,
   );
   const sources = answer?.rows ?? [];
-  const exists = isPast
-    ? sql`SELECT 1 FROM information_schema.history_tables
-WHERE table_name = 'source_problems' AND ${sample} BETWEEN first_sample_id AND last_sample_id`
-    : sql`SELECT 1 FROM information_schema.tables WHERE table_schema = 'unum' AND table_name = 'cluster_source_problems'`;
-  const catalog = useQuery(onlyIf(sources.length > 0, exists), OPTIONS);
   const problems = useQuery<ProblemRow>(
     onlyIf(
-      Boolean(catalog.answer?.rows.length),
+      sources.length > 0,
       sql`SELECT node_type, node_id, source, table_name, CONCAT_WS('; ', cause, remedy) AS text, is_optional
-FROM ${table(sql`cluster_source_problems`)}
+FROM ${table('source_problems')}
 WHERE ${nodeCondition(nodes)} AND table_name IS NOT NULL AND ${isOneNode ? sql`TRUE` : sql`NOT is_optional`} LIMIT ${PROBLEMS_MAX}`,
     ),
     OPTIONS,
   );
-  const error = catalog.error ?? problems.error;
+  const { error } = problems;
   const hasFailed = error && !isMissingData(error) && !isDenied(error);
   useWarnings(hasFailed ? [withoutCode(`Cannot read the problems of sources: ${error.message}`)] : []);
 

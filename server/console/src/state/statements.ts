@@ -2,6 +2,7 @@
 
 import { fingerprint, SPELLING, type Completed, type Sampled } from '../lib/statements';
 import { nodeCondition } from '../sql/nodes';
+import { DATABASE_STATEMENTS, historyOf } from '../sql/pushed';
 import { sql } from '../sql/template';
 import { useSampleRange } from './sampleRange';
 import { useQuery } from './useQuery';
@@ -29,7 +30,7 @@ export function useStatementRanking(nodes: string, search: string) {
   const completed = useQuery<Completed>(sql`
 WITH sums AS (
   SELECT *, ${STATEMENT} AS statement, MD5(${STATEMENT}) AS id
-  FROM totals('statements_summary', ${range.first}, ${range.last})
+  FROM totals(${DATABASE_STATEMENTS}, ${range.first}, ${range.last})
   WHERE ${nodeCondition(nodes)} AND ${selected}
 ), per_node AS (
   SELECT l.id, CONCAT(node_type, '/', node_id) AS node, MIN(statement) AS statement, MIN(digest) AS digest,
@@ -46,7 +47,7 @@ FROM per_node WHERE node_s > 0 GROUP BY id ORDER BY time_s DESC`);
   const sampled = useQuery<Sampled>(sql`
 WITH sums AS (
   SELECT *, ${STATEMENT} AS statement, MD5(${STATEMENT}) AS id
-  FROM totals('session_activity', ${range.first}, ${range.last})
+  FROM totals(${historyOf('session_activity')}, ${range.first}, ${range.last})
   WHERE ${nodeCondition(nodes)} AND db_time_s > 0 AND ${matches ?? sql`TRUE`}
 ), per_node AS (
   SELECT l.id, wait_class, CONCAT(node_type, '/', node_id) AS node, MIN(statement) AS statement, MIN(digest) AS digest,

@@ -2,6 +2,7 @@
 
 import { customFirst, withProblems, type NodeTable, type Problem, type TableSummary } from '../lib/tables';
 import { nodeCondition } from '../sql/nodes';
+import { historyOf } from '../sql/pushed';
 import { onlyIf, sql, type Sql } from '../sql/template';
 import { useTime } from './time';
 import { useQuery, type QueryState } from './useQuery';
@@ -76,12 +77,24 @@ export type NodeTables = ReturnType<typeof useParts>;
 /** The tables of one node at present. */
 export const useTablesOfNode = (node: string) => useParts(nodeCondition(node));
 
+/** The node types that push a table at present. Runs no query unless `isNeeded`. */
+export function useTypesOfTable(table: string, isNeeded: boolean): string[] {
+  const { answer } = useQuery<{ node_type: string }>(
+    onlyIf(
+      isNeeded,
+      sql`SELECT DISTINCT node_type FROM information_schema.node_tables WHERE table_name = ${table} ORDER BY 1 LIMIT ${NODE_TABLES_MAX}`,
+    ),
+    { pollMs: LIST_POLL_MS },
+  );
+  return answer?.rows.map((row) => row.node_type) ?? [];
+}
+
 /** The nodes of one table at the selected time, or only `node`. */
 export function useNodesOfTable(table: string, node?: string): NodeTables {
   const { isPast, sample } = useTime();
   const onNode = node ? nodeCondition(node) : sql`TRUE`;
   const past = sql`
 SELECT ${table} AS table_name, node_type, node_id, status, row_count, received_at
-FROM readings(${table}, ${sample}, ${sample}) WHERE ${onNode}`;
+FROM readings(${historyOf(table)}, ${sample}, ${sample}) WHERE ${onNode}`;
   return useParts(sql`table_name = ${table} AND ${onNode}`, isPast ? past : undefined);
 }

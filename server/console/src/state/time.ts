@@ -3,6 +3,7 @@
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import { formatTime, toSqlTime } from '../lib/format';
+import { clusterTable, tableAtSample } from '../sql/pushed';
 import { integer, sql, type Obstacle, type Sql } from '../sql/template';
 import type { TimeSelection } from './selection';
 import { useQuery, type QueryState } from './useQuery';
@@ -28,8 +29,10 @@ export interface TimeWindow extends TimeSelection {
   /** The ends of the range, as SQL expressions. */
   from: Sql;
   to: Sql;
-  /** A table at the selected time. */
-  table: (name: Sql) => Sql;
+  /** `cluster_T` at the selected time. */
+  table: (name: string) => Sql;
+  /** The table `nodes` at the selected time. */
+  nodes: Sql;
   /** The ID of the sample that `table` reads in the past. */
   sample: Sql;
   /** The IDs of the first and last sample, for history queries. They block the query if they are equal. */
@@ -70,7 +73,8 @@ WHERE NOT is_lost AND sampled_at BETWEEN ${from} AND ${to}`);
     samples,
     from,
     to,
-    table: (name) => (isPast ? sql`${name} AS OF SAMPLE ${last}` : { ...name, readsCurrent: true }),
+    table: (name) => (isPast ? tableAtSample(name, last) : { ...clusterTable(name), readsCurrent: true }),
+    nodes: isPast ? sql`nodes AS OF SAMPLE ${last}` : { ...sql`nodes`, readsCurrent: true },
     sample: last,
     firstSample: hasInterval ? sample(samples.firstId) : blocked,
     lastSample: hasInterval ? sample(samples.lastId) : blocked,

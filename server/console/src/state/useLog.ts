@@ -1,6 +1,7 @@
 // Reads the entries of a log table in the selected range. Nodes keep only their latest ones, and history has the rest.
 
 import { useMemo } from 'preact/hooks';
+import { historyOf } from '../sql/pushed';
 import { identifier, joined, sql, suspended, transient, type Sql } from '../sql/template';
 import { useSampleRange } from './sampleRange';
 import { useTime } from './time';
@@ -27,12 +28,12 @@ export function useLog<Row>(log: Log<Row>, condition: Sql): { query: QueryState<
 SELECT ${joined([key, ...growing])} FROM ${table}
 WHERE ${condition} AND time BETWEEN ${time.from} AND ${time.to} AND ${filter}`;
   const added = (first: Sql, last: Sql) =>
-    select(sql`changes(${log.table}, ${first}, ${last})`, sql`change_type = 'added'`);
+    select(sql`changes(${historyOf(log.table)}, ${first}, ${last})`, sql`change_type = 'added'`);
   const limit = sql`ORDER BY ${joined([...new Set([log.order, ...(log.growing ?? [])])].map((name) => sql`${identifier(name)} DESC`))} LIMIT ${ENTRIES_MAX}`;
   const sampled = useQuery<Row>(sql`${added(range.first, range.last)}\n${limit}`);
   // Only the samples after the range and the current rows are polled.
   const tail = range.last.text === time.lastSample.text ? sql`` : sql`UNION ${added(range.last, time.lastSample)}`;
-  const current = sql`${select(time.table(identifier(`cluster_${log.table}`)))}\n${transient(tail)}\n${limit}`;
+  const current = sql`${select(time.table(log.table))}\n${transient(tail)}\n${limit}`;
   const latest = useQuery<Row>(time.isPast ? suspended(current) : current);
 
   const main = time.isPast || !isSettled(sampled) ? sampled : latest;

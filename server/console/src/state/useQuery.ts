@@ -1,9 +1,10 @@
 // Runs a query and keeps its result current.
 
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { createContext } from 'preact';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from '../api/http';
-import { isDenied, isMissingData, query, type Answer, type QueryOptions } from '../api/query';
-import type { Sql } from '../sql/template';
+import { isDenied, isMissingData, query, unknownTable, type Answer, type QueryOptions } from '../api/query';
+import type { Sql, TableUse } from '../sql/template';
 
 const POLL_MS = 5000;
 const POLL_MS_MAX = 60_000;
@@ -31,6 +32,11 @@ interface Options extends Pick<QueryOptions, 'consistency' | 'timeoutMs'> {
   pollMsMax?: number;
 }
 
+/** Whether a query on a table can succeed. */
+export type Catalog = (use: TableUse) => 'loading' | 'absent' | 'possible';
+
+export const CatalogContext = createContext<Catalog>(() => 'possible');
+
 const refreshes = new EventTarget();
 
 /** Repeats all queries on the page now, for example after a change. */
@@ -40,7 +46,9 @@ export function useQuery<Row>(
   sql: Sql,
   { consistency, timeoutMs, once, pollMs = POLL_MS, pollMsMax = POLL_MS_MAX }: Options = {},
 ): QueryState<Row> {
-  const key = sql.obstacle ? null : sql.identity;
+  const catalog = useContext(CatalogContext);
+  const blocker = sql.uses?.find((use) => catalog(use) !== 'possible');
+  const key = sql.obstacle || blocker ? null : sql.identity;
   const [state, setState] = useState<Omit<QueryState<Row>, 'sql'> & { key?: string; text?: string }>({});
   const latest = useRef(sql);
   latest.current = sql;
@@ -94,5 +102,6 @@ export function useQuery<Row>(
     return () => abort.abort();
   }, [key, consistency, timeoutMs, once, pollMs, pollMsMax]);
 
+  if (blocker && !sql.obstacle && catalog(blocker) === 'absent') return { sql, error: unknownTable(blocker.table) };
   return state.key === key ? { ...state, sql, isOutdated: state.text !== sql.text } : { sql };
 }

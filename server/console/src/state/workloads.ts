@@ -11,7 +11,7 @@ import { useQuery } from './useQuery';
 const POLL_MS = 15_000;
 
 /** Reads one row per node. A stale table or a failed refresh gives no row, because its figures would look current. */
-function useByNode<Row>(columns: Sql, table: Sql, condition: Sql) {
+function useByNode<Row>(columns: Sql, table: string, condition: Sql) {
   const query = useQuery<NodeKey & Row>(
     sql`
 SELECT node_type, node_id, ${columns} FROM ${useTime().table(table)}
@@ -33,17 +33,17 @@ export interface Workload {
 export function useWorkloads() {
   const load = useByNode<{ sessions: number | null }>(
     sql`SUM(db_time_per_second) AS sessions`,
-    sql`cluster_session_samples`,
+    'session_samples',
     sql`TRUE`,
   );
   const requests = useByNode<{ per_second: number | null }>(
     sql`SUM(per_second) AS per_second`,
-    sql`cluster_status`,
+    'status',
     sql`IS_MEASURE(metric, 'requests')`,
   );
   const lags = useByNode<{ lag_s: number | null; stopped: string }>(
     sql`MAX(lag_s) AS lag_s, COUNT(IF(NOT is_running, 1, NULL)) AS stopped`,
-    sql`cluster_replication`,
+    'replication',
     sql`role = 'replica'`,
   );
   const workloadOf = useMemo(

@@ -61,6 +61,7 @@ test('the overview shows what is down and which setting changed', async () => {
   await sees(page.getByRole('heading', { level: 2 }).first(), 'Findings');
   await sees(tab.rows('Findings', 'postgres/billing'), 'critical', 'database down');
   await sees(tab.panel('Nodes').getByRole('link', { name: 'archive' }), 'down');
+  await sees(tab.panel('Nodes').getByRole('group', { name: 'redis' }), '0 of 1 healthy', '1 down');
   await button(page, /data notes?$/).click();
   assert.equal(await page.getByText('node redis/archive').count(), 1, 'a warning appears once');
   await page.keyboard.press('Escape');
@@ -73,6 +74,7 @@ test('the overview shows what is down and which setting changed', async () => {
 
 test('the node list filters, and a node has charts, sources, sessions and settings', async () => {
   await tab.go('nodes');
+  await sees(tab.rows('Node types', 'redis'), '1 down');
   await tab.checkAccessibility();
   await page.keyboard.press('/');
   await page.keyboard.type('MYSQL zone=east');

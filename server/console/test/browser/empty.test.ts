@@ -38,6 +38,9 @@ test('tables that no node has pushed are empty states, not errors', async () => 
   }
   await tab.go('overview');
   await sees(tab.panel('Add a database'), 'unum database add postgres://');
+  await sees(tab.panel('Nodes'), '1 of 1 healthy', 'unum_1');
+  await tab.go('nodes');
+  await sees(tab.rows('All nodes'), 'unum/unum_1');
   await tab.go('configuration');
   await sees(tab.panel('Service settings'), 'No program has declared settings');
   await tab.go('statements');
@@ -45,7 +48,7 @@ test('tables that no node has pushed are empty states, not errors', async () => 
   await sees(tab.panel('Top statements'), 'No database has published statement statistics');
   await tab.go('nodes?at=2001-01-01T00:00:00Z');
   await sees(tab.panel('All nodes'), 'too few history samples. History starts at');
-  tab.checkErrors(/status of 400/);
+  tab.checkErrors();
 });
 
 test('without authentication there is no login, and changes are enabled', async () => {

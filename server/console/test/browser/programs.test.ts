@@ -3,11 +3,12 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
-import { seriesPeaks } from '../../src/sql/tables';
+import { formatNumber } from '../../src/lib/format';
+import { seriesValues } from '../../src/sql/measure';
 import { sql } from '../../src/sql/template';
 import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
-import { publishSetting } from './publisher';
+import { publishSetting, register } from './publisher';
 import { button, sees, Tab } from './tab';
 
 const [url = '', password = '', hostile = ''] = process.argv.slice(2);
@@ -23,8 +24,7 @@ async function logIn(user: string): Promise<Tab> {
 
 const tab = await logIn('ann');
 const { page } = tab;
-// Queries on the tables of databases fail, because no node has pushed them.
-afterEach(() => tab.checkErrors(/status of 400/));
+afterEach(() => tab.checkErrors());
 
 const titles = () => tab.main.getByRole('heading', { level: 2 }).allInnerTexts();
 const link = (name: string) => tab.main.getByRole('link', { name, exact: true });
@@ -72,7 +72,7 @@ test("a program's page charts a column by series and over all rows", async () =>
   await sees(legend, 'mail15,500', `${hostile}15,625`);
   await tab.checkAccessibility();
   await tab.checkPhoneLayout();
-  await page.getByLabel('Series', { exact: true }).selectOption('All');
+  await button(page, 'Remove key').click();
   await sees(legend, 'All rows31,125');
   await button(page, 'Maximum').click();
   await sees(legend, 'All rows249');
@@ -92,11 +92,12 @@ test('a stale table shows its cause, and its line ends', async () => {
     'SELECT MAX(sample_id) AS id, UNIX_TIMESTAMP(MAX(sampled_at)) AS s FROM information_schema.history_samples',
   );
   const range = { first: sql`1`, last: sql`${Number(samples?.id)}`, step: sql`1` };
-  const peaks = seriesPeaks({ table: 'jobs', node: 'web/web_1', column: 'value', aggregate: 'sum', range }, [
-    'All rows',
-  ]);
-  const values = (await tab.query(`${peaks.text} ORDER BY bucket`)).map((row) => row.value);
-  assert.deepEqual([values[0], values.at(-1)], [7, null]);
+  const choice = { column: 'value', by: [], isRate: false, key: [] };
+  for (const nodes of ['web/web_1', '']) {
+    const query = seriesValues({ ...choice, table: 'jobs', columns: [], nodes, aggregate: 'sum', range }, []);
+    const values = (await tab.query(`${query.text} ORDER BY bucket`)).map((row) => row.value);
+    assert.deepEqual([values[0], values.at(-1)], [7, null]);
+  }
 
   await tab.go(`tables/jobs?at=${atParam(Number(samples?.s) * 1000)}`);
   await sees(tab.main, 'Viewing the past');
@@ -187,11 +188,52 @@ test('a rollout is guarded by the chosen rules, and its value is staged', async 
   await tab.checkPhoneLayout();
 });
 
+test('a deploy shows both versions, and removed nodes do not count', async () => {
+  for (const [index, version] of ['1.0', '1.0', '1.0', hostile].entries()) {
+    const pod = await register(tab, `shop/pod_${index}`, { version });
+    await pod.push();
+    if (index === 0) await pod.remove();
+  }
+  await tab.go('overview');
+  const shop = tab.panel('Nodes').getByRole('group', { name: 'shop' });
+  await sees(shop, '3 of 3 healthy', '1.0 on 2', '1 removed in this range', 'pod_3');
+  assert.doesNotMatch(await shop.innerText(), /pod_0/);
+  await shop.getByTitle(hostile).click();
+  await sees(tab.rows('Node types', 'shop'), '3 up');
+  await sees(tab.panel('All nodes'), /^All nodes1 of/, 'shop/pod_3');
+  await button(page, `Remove version ${hostile}`).click();
+  await sees(tab.panel('All nodes'), /^All nodes3 of/);
+  await button(tab.panel('All nodes'), 'Removed').click();
+  await sees(tab.rows('All nodes'), /shop\/pod_0.*removed/);
+});
+
+test('a table that appears later is charted across nodes, and its counter as a rate', async () => {
+  await tab.go('tables/http?column=requests');
+  await sees(tab.panel('Rows'), 'This table does not exist');
+  const pods = [await register(tab, 'edge/edge_1'), await register(tab, 'edge/edge_2')];
+  for (const requests of [100, 700]) {
+    const http = [200, 500].map((bucket) => ({ route: hostile, bucket, requests }));
+    for (const pod of pods) await pod.push({ http });
+    await tab.query('CREATE SAMPLE');
+  }
+  await page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')));
+  const history = tab.panel('History');
+  await sees(history.locator('figcaption'), `${hostile}2,800`);
+  await button(history, 'Per second').click();
+  await sees(history, 'rows of a node have the same key');
+  await history.getByLabel('Add to Row key').selectOption('bucket');
+  await history.getByLabel('Add to Group by').selectOption('Node');
+  await page.reload();
+  const [pushes] = await tab.query(`SELECT TIMESTAMPDIFF(MICROSECOND, MIN(collected_at), MAX(collected_at)) AS us
+    FROM history.http WHERE node_id = 'edge_2'`);
+  await sees(history.locator('figcaption'), `edge/edge_2${formatNumber(1200 / (Number(pushes?.us) / 1e6))}`);
+});
+
 test('a user sees only the granted table', async () => {
   const limited = await logIn('bob');
   await limited.go('tables');
   await sees(limited.panel('All tables'), '1 of 1 table', 'idle');
   await limited.go('tables/queues');
   await sees(limited.panel('Rows'), 'Not permitted', 'GRANT SELECT ON cluster_queues');
-  limited.checkErrors(/status of 40[03]/);
+  limited.checkErrors(/status of 403/);
 });

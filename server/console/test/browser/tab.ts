@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
-import type { AnyRow } from '../../src/api/query';
+import { UNKNOWN_TABLE, type AnyRow } from '../../src/api/query';
 
 /** Lower it to see failures sooner on an idle machine. */
 const TIMEOUT_MS = Number(process.env.UNUM_BROWSER_TIMEOUT_MS ?? 90_000);
@@ -36,6 +36,12 @@ export const button = (scope: Page | Locator, name: string | RegExp) =>
 export class Tab {
   private errors: string[] = [];
 
+  /** The console knows which tables exist, so no test excuses a query on another one. */
+  private readonly noteBadRequest = (problem: string) => {
+    console.log(problem);
+    if (problem.includes(`"code":${UNKNOWN_TABLE}`)) this.errors.push(problem);
+  };
+
   private constructor(
     readonly page: Page,
     readonly url: string,
@@ -43,7 +49,7 @@ export class Tab {
     page.on('console', (message) => message.type() === 'error' && this.errors.push(message.text()));
     // Chromium's own message has only the status.
     page.on('response', (response) => {
-      if (response.status() === 400) response.text().then(console.log, console.log);
+      if (response.status() === 400) response.text().then(this.noteBadRequest, console.log);
     });
     page.on('pageerror', (error) => this.errors.push(error.stack ?? error.message));
     page.on(

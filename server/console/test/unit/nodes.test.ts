@@ -2,8 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { health } from '../../src/lib/health';
 import { nodeKind } from '../../src/lib/nodeKind';
-import { health } from '../../src/pages/nodes/health';
+import { describeFleet, isActive, nodeTypes, type NodeGroup } from '../../src/lib/nodeTypes';
 import { labelList } from '../../src/state/nodes';
 
 const builtIn = (...names: string[]) => names.map((table_name) => ({ table_name, kind: 'built-in' }));
@@ -21,7 +22,7 @@ test('internal labels are hidden', () => {
 
 test("a node's health is its worst problem", () => {
   const label = (status: string, severity?: 'warning' | 'critical', failure?: string) =>
-    health({ status, failure, findings: severity && { severity, titles: '', since: '' } }).label;
+    health({ status, failure, findings: severity && { severity } }).label;
   assert.equal(label('up'), 'up');
   assert.equal(label('up', 'warning'), 'warning');
   assert.equal(label('up', 'critical', 'timeout'), 'critical');
@@ -29,6 +30,60 @@ test("a node's health is its worst problem", () => {
   assert.equal(label('stale', 'critical', 'refused'), 'unreachable');
   assert.equal(label('down', 'critical'), 'down');
   assert.equal(health({ status: 'down', isRetired: true }).label, 'retired');
+});
+
+const group = (node_type: string, nodes: number, status: string, rest?: Partial<NodeGroup>): NodeGroup => ({
+  node_type,
+  nodes,
+  status,
+  version: '1',
+  removedInRange: 0,
+  ...rest,
+});
+
+test('removed and retired nodes do not count against health', () => {
+  const retired = { isRetired: true, version: '0' };
+  const types = nodeTypes([
+    group('web', 60, 'removed', retired),
+    group('web', 5, 'up'),
+    group('web', 1, 'down', retired),
+  ]);
+  assert.equal(describeFleet(types), '5 of 5 healthy');
+  assert.deepEqual(types[0]?.versions, [{ version: '1', nodes: 5, healthy: 5 }]);
+  assert.deepEqual(
+    types[0].states.map(({ label }) => label),
+    ['up', 'retired'],
+  );
+  assert.equal(describeFleet([]), 'no nodes');
+});
+
+test('each version of a deploy has its own health', () => {
+  const types = nodeTypes([
+    group('web', 3, 'down', { version: '2' }),
+    group('web', 1, 'up', { version: '2', findings: { severity: 'warning' } }),
+    group('web', 2, 'up', { version: '2' }),
+    group('web', 10, 'up'),
+  ]);
+  assert.equal(describeFleet(types), '12 of 16 healthy · 3 critical');
+  assert.deepEqual(types[0]?.versions, [
+    { version: '1', nodes: 10, healthy: 10 },
+    { version: '2', nodes: 6, healthy: 2 },
+  ]);
+});
+
+test('the least healthy types come first, and one without nodes stays while it loses them', () => {
+  const types = nodeTypes([
+    group('ancient', 9, 'removed'),
+    group('crashing', 9, 'removed', { removedInRange: 9 }),
+    group('unum', 3, 'up'),
+    group('web', 1, 'up'),
+    group('worn', 1, 'stale'),
+    group('wrecked', 1, 'down'),
+  ]);
+  assert.deepEqual(
+    types.filter(isActive).map(({ name }) => name),
+    ['wrecked', 'worn', 'web', 'unum', 'crashing'],
+  );
 });
 
 test('a program opens on its tables, even if they have the names of database tables', () => {

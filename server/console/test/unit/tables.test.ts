@@ -2,8 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { choose, guessRoles } from '../../src/lib/measure';
 import { byBucket, isOutdated, ownColumns, stateOf, summaryState, withProblems } from '../../src/lib/tables';
-import { containsText, historyName, orderBy } from '../../src/sql/tables';
+import { historyName } from '../../src/sql/measure';
+import { containsText, orderBy } from '../../src/sql/tables';
 
 const columns = (names: string) => names.split(' ').map((name) => ({ name, type: 'TEXT' }));
 
@@ -56,9 +58,34 @@ test('names are quoted, and the filter is a literal that skips BLOBs', () => {
 test('a column that history also adds gets the first free name', () => {
   const all = columns('value sample_id sample_id_ sampled_at');
   assert.deepEqual(
-    all.map(({ name }) => historyName(name, all)),
+    all.map(({ name }) => historyName(name, all, false)),
     ['value', 'sample_id__', 'sample_id_', 'sampled_at_'],
   );
+  assert.deepEqual(
+    [false, true].map((isRate) => historyName('bucket', all, isRate)),
+    ['bucket', 'bucket_'],
+  );
+});
+
+const HTTP = [...columns('route'), ...['code', 'active', 'requests'].map((name) => ({ name, type: 'BIGINT' }))];
+const UNSET = { column: '', by: '', rate: '', key: '' };
+
+test("a table's key and counters supply the chart's defaults", () => {
+  const roles = { key: ['route', 'code'], counters: ['requests'] };
+  assert.deepEqual(choose(UNSET, HTTP, roles), { column: 'requests', by: ['route'], isRate: true, key: roles.key });
+  assert.equal(choose({ ...UNSET, column: 'active' }, HTTP, roles).isRate, false);
+  assert.equal(choose({ ...UNSET, rate: 'off' }, HTTP, roles).isRate, false);
+  assert.deepEqual(choose({ ...UNSET, by: 'All' }, HTTP, roles).by, []);
+});
+
+test('the key of a rate has the grouped columns, and neither the counter nor unknown ones', () => {
+  const params = { column: 'requests', by: 'Node,code,gone,requests,code', rate: 'on', key: 'gone' };
+  assert.deepEqual(choose(params, HTTP, guessRoles(HTTP)), {
+    column: 'requests',
+    by: ['Node', 'code'],
+    isRate: true,
+    key: ['route', 'code'],
+  });
 });
 
 test('a bucket has one time, and no value for an absent series', () => {

@@ -9,6 +9,7 @@ import { NodeSelect } from '../../components/inputs';
 import { Notice, Warnings } from '../../components/messages';
 import { plural } from '../../lib/format';
 import { nodeCondition } from '../../sql/nodes';
+import { clusterTable } from '../../sql/pushed';
 import { identifier, joined, sql } from '../../sql/template';
 import { useLacking } from '../../state/capabilities';
 import { useRestriction } from '../../state/privileges';
@@ -57,7 +58,7 @@ function hasLabel(type: string, label: string) {
 function Suggestions({ id, nodes }: { id: string; nodes: string }) {
   const { answer } = useQuery<{ key: string }>(
     sql`
-SELECT \`key\` FROM cluster_config WHERE ${nodeCondition(nodes)}
+SELECT \`key\` FROM ${clusterTable('config')} WHERE ${nodeCondition(nodes)}
 UNION SELECT \`key\` FROM information_schema.service_config WHERE node_type = ${nodes}
 ORDER BY 1 LIMIT ${SUGGESTIONS_MAX}`,
     { once: true },

@@ -3,6 +3,7 @@
 import type { Value } from '../../api/query';
 import { formatNumber, formatSeconds } from '../../lib/format';
 import { HistoryChart, type Bucket } from '../../panels/HistoryChart';
+import { DATABASE_STATEMENTS } from '../../sql/pushed';
 import { integer, sql } from '../../sql/template';
 import { useSampleRange } from '../../state/sampleRange';
 import { useQuery } from '../../state/useQuery';
@@ -17,7 +18,7 @@ SELECT MAX(time) AS time, AVG(IF(is_early, latency_s, NULL)) AS early_s, AVG(IF(
 FROM (
   SELECT t.sample_id, MAX(t.sampled_at) AS time, MAX(n.stage) <= ${stage} AS is_early,
     SUM(t.sum_latency) / 1e9 / NULLIF(SUM(t.exec_count), 0) AS latency_s, SUM(t.exec_count) / MAX(t.interval_s) AS rate
-  FROM node_totals('statements_summary', ${first}, ${last}, ${step}) t
+  FROM node_totals(${DATABASE_STATEMENTS}, ${first}, ${last}, ${step}) t
   JOIN inspection.rollout_nodes n ON n.node_type = t.node_type AND n.node_id = t.node_id
   WHERE n.change_id = ${integer(id)} AND IS_APPLICATION(t.is_top_level, t.is_monitoring)
   GROUP BY t.sample_id, t.node_type, t.node_id

@@ -4,6 +4,7 @@ import { isMissingData, type Numeric } from '../../api/query';
 import { formatBytes, formatSeconds, ratio, toNumber } from '../../lib/format';
 import { HistoryChart, linesWithData, type Bucket, type LineChart } from '../../panels/HistoryChart';
 import { nodeCondition } from '../../sql/nodes';
+import { historyOf, historyTable } from '../../sql/pushed';
 import { identifier, joined, sql, type Sql } from '../../sql/template';
 import { useSampleRange } from '../../state/sampleRange';
 import { useScope } from '../../state/scope';
@@ -69,7 +70,7 @@ export function HealthCharts() {
     COUNTERS,
     sql`
 SELECT MAX(sampled_at) AS time, ${sums(metric, COUNTERS)}
-FROM rates('status', ${first}, ${last}, ${step})
+FROM rates(${historyOf('status')}, ${first}, ${last}, ${step})
 WHERE ${nodeCondition(nodes)} AND (${matchesAny(metric, COUNTERS)})
 GROUP BY sample_id`,
   );
@@ -78,17 +79,17 @@ GROUP BY sample_id`,
     sql`
 SELECT MAX(time) AS time, ${sums(variable, GAUGES)} FROM (
   SELECT (sample_id - 1) DIV ${step} AS bucket, name, MAX(sampled_at) AS time, MAX(IF(status = 'up', number, NULL)) AS number
-  FROM history.status WHERE ${inRange} AND (${matchesAny(variable, GAUGES)})
+  FROM ${historyTable('status')} WHERE ${inRange} AND (${matchesAny(variable, GAUGES)})
   GROUP BY bucket, name, node_type, node_id
 ) peaks GROUP BY bucket`,
   );
   const lag = useQuery<Bucket & { lag_s: Numeric; lag_bytes: Numeric }>(sql`
 SELECT MAX(sampled_at) AS time, MAX(IF(status = 'up', lag_s, NULL)) AS lag_s, MAX(IF(status = 'up', lag_bytes, NULL)) AS lag_bytes
-FROM history.replication WHERE ${inRange} GROUP BY (sample_id - 1) DIV ${step}`);
+FROM ${historyTable('replication')} WHERE ${inRange} GROUP BY (sample_id - 1) DIV ${step}`);
   const errors = useQuery<Bucket & { errors: Numeric }>(sql`
 SELECT MAX(sampled_at) AS time, SUM(error_count / NULLIF(interval_s, 0)) AS errors
-FROM node_totals('database_errors', ${first}, ${last}, ${step}) WHERE ${nodeCondition(nodes)} GROUP BY sample_id`);
-  const config = useTime().table(sql`cluster_config`);
+FROM node_totals(${historyOf('database_errors')}, ${first}, ${last}, ${step}) WHERE ${nodeCondition(nodes)} GROUP BY sample_id`);
+  const config = useTime().table('config');
   const limits = useQuery<{ setting: string; value: string | null }>(
     LIMIT_KEYS.map(
       (key) => sql`SELECT ${key} AS setting, value FROM ${config}

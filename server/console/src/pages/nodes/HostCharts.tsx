@@ -4,6 +4,7 @@ import type { Numeric } from '../../api/query';
 import { formatBytes, formatPercent } from '../../lib/format';
 import { HistoryChart, linesWithData, type Bucket, type LineChart } from '../../panels/HistoryChart';
 import { nodeCondition } from '../../sql/nodes';
+import { historyTable } from '../../sql/pushed';
 import { sql, type Sql } from '../../sql/template';
 import { useSampleRange } from '../../state/sampleRange';
 import { useQuery } from '../../state/useQuery';
@@ -41,7 +42,7 @@ export function HostCharts({ node }: { node: string }) {
 SELECT MAX(sampled_at) AS time, ${peak(sql`cpu`)}, ${peak(sql`memory`)},
   ${peak(sql`disk`)}, ${peak(sql`net_recv`)}, ${peak(sql`net_sent`)},
   ${peak(sql`process_cpu`)}, ${peak(sql`process_memory`)}
-FROM history.node_info WHERE ${nodeCondition(node)} AND sample_id BETWEEN ${range.first} AND ${range.last}
+FROM ${historyTable('node_info')} WHERE ${nodeCondition(node)} AND sample_id BETWEEN ${range.first} AND ${range.last}
 GROUP BY (sample_id - 1) DIV ${range.step}`);
   const withData = CHARTS.filter((chart) => linesWithData(chart, query.answer?.rows).length > 0);
   // Without any data, one chart shows the loading, empty or error state.

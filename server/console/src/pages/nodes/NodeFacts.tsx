@@ -6,13 +6,13 @@ import { LongText } from '../../components/cells';
 import { Notice } from '../../components/messages';
 import { Panel } from '../../components/Panel';
 import { formatBytes, formatTime } from '../../lib/format';
+import { health } from '../../lib/health';
 import { sql } from '../../sql/template';
 import { labelList, type FleetNode } from '../../state/nodes';
 import { href } from '../../state/route';
 import { useScope } from '../../state/scope';
 import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
-import { health } from './health';
 
 interface Facts {
   status: string;
@@ -42,7 +42,10 @@ function FactList({ row, node, hasHostTab }: { row: Facts; node?: FleetNode; has
   };
   return (
     <>
-      {row.status !== 'up' && (
+      {row.status === 'removed' && (
+        <Notice tone="neutral">This node was removed, and its rows with it. History keeps the earlier ones.</Notice>
+      )}
+      {!['up', 'removed'].includes(row.status) && (
         <Notice tone="warning">
           This node is {row.status}. The panels below show the last data that it pushed.
           {hasHostTab && ' The Host tab may name the cause.'}
@@ -97,8 +100,8 @@ export function NodeFacts({ type, id, node, isDatabase, hasHostTab, children }: 
   const query = useQuery<Facts>(sql`
 SELECT n.status, n.status_since, n.received_at, n.ip, n.version, n.labels,
   i.hostname, i.os, i.cores, i.memory_total, i.started_at
-FROM ${time.table(sql`nodes`)} n
-LEFT JOIN ${time.table(sql`cluster_node_info`)} i ON i.node_type = n.node_type AND i.node_id = n.id
+FROM ${time.nodes} n
+LEFT JOIN ${time.table('node_info')} i ON i.node_type = n.node_type AND i.node_id = n.id
 WHERE n.node_type = ${type} AND n.id = ${id}`);
   return (
     <Panel

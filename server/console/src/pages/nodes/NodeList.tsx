@@ -1,18 +1,20 @@
 // The filterable list of nodes.
 
-import { useMemo, useState } from 'preact/hooks';
+import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { Badge } from '../../components/Badge';
 import { LongText, Meter, NodeLink, When } from '../../components/cells';
 import { DataTable, numberColumn, type Column } from '../../components/DataTable';
-import { FilterInput, Segmented } from '../../components/inputs';
+import { Chip, FilterInput, Segmented } from '../../components/inputs';
 import { Empty } from '../../components/messages';
 import { Panel } from '../../components/Panel';
 import { formatLoad, formatNumber, formatPercent, formatSeconds } from '../../lib/format';
+import { health, healthRank, isHealthy, isPresent } from '../../lib/health';
 import { nodeName } from '../../sql/nodes';
-import { isHealthy, NODES_MAX, type Fleet, type FleetNode } from '../../state/nodes';
+import { NODES_MAX, type Fleet, type FleetNode } from '../../state/nodes';
 import { setParams } from '../../state/route';
 import { useWorkloads, type Workload } from '../../state/workloads';
-import { health, healthRank, METRICS, utilizationTone, type Metric } from './health';
+import { NO_NODES, NO_VERSION } from './typeFacts';
+import { METRICS, utilizationTone, type Metric } from './utilization';
 
 const PAGE_SIZE = 25;
 
@@ -97,49 +99,70 @@ const COLUMNS: Column<Row>[] = [
   },
 ];
 
+const VIEWS = { all: 'Current', unhealthy: 'Unhealthy', removed: 'Removed' };
+
+/** Parameters that select the nodes with exactly one value. The summaries of node types link to them. */
+const FACETS = Object.entries({
+  type: (node: FleetNode) => node.node_type,
+  version: (node: FleetNode) => (node.version === null || node.version === '' ? NO_VERSION : node.version),
+  health: (node: FleetNode) => health(node).label,
+});
+
 export function NodeList({ params, fleet }: { params: URLSearchParams; fleet: Fleet }) {
   const { query, sources, findings } = fleet;
   const { queries, workloadOf } = useWorkloads();
+  const show = (['unhealthy', 'removed'] as const).find((view) => view === params.get('show')) ?? 'all';
+  const showsRemoved = show === 'removed';
   const nodes = useMemo(
     () =>
       fleet.nodes
+        .filter((node) => (node.status === 'removed') === showsRemoved)
         .map((node): Row => (node.status === 'up' ? { ...node, ...workloadOf(nodeName(node)) } : node))
-        .sort((a, b) => healthRank(a) - healthRank(b)),
-    [fleet.nodes, workloadOf],
+        .sort((a, b) => (showsRemoved ? b.status_since.localeCompare(a.status_since) : healthRank(a) - healthRank(b))),
+    [fleet.nodes, workloadOf, showsRemoved],
   );
   const columns = useMemo(
     () => COLUMNS.filter((own) => !WORKLOAD_COLUMNS.includes(own) || nodes.some((node) => own.sortBy?.(node) != null)),
     [nodes],
   );
-  const [filter, setFilter] = useState(params.get('filter') ?? '');
-  const show = params.get('show') === 'unhealthy' ? 'unhealthy' : 'all';
+  const linkedFilter = params.get('filter') ?? '';
+  const [filter, setFilter] = useState(linkedFilter);
+  useLayoutEffect(() => setFilter(linkedFilter), [linkedFilter]);
   const matches = useMemo(() => {
     const words = filter.toLowerCase().split(/\s+/);
+    const facets = FACETS.filter(([name]) => params.has(name));
     return nodes.filter(
       (node) =>
-        (show === 'all' || !(isHealthy(node) || node.isRetired)) &&
+        (show !== 'unhealthy' || (isPresent(node) && !isHealthy(node))) &&
+        facets.every(([name, valueOf]) => valueOf(node) === params.get(name)) &&
         words.every((word) => node.searchText.includes(word)),
     );
-  }, [nodes, filter, show]);
+  }, [nodes, filter, show, params]);
   return (
     <Panel
       title="All nodes"
       subtitle={
         <span role="status">
-          {formatNumber(matches.length)} of {formatNumber(nodes.length)} nodes
+          {formatNumber(matches.length)} of {formatNumber(nodes.length)} {showsRemoved && 'removed '}nodes
+          {!showsRemoved &&
+            fleet.nodes.length > nodes.length &&
+            ` · ${formatNumber(fleet.nodes.length - nodes.length)} removed`}
         </span>
       }
       tools={
         <>
+          {FACETS.filter(([name]) => params.has(name)).map(([name]) => (
+            <Chip key={name} name={`${name} ${params.get(name) ?? ''}`} onRemove={() => setParams({ [name]: null })} />
+          ))}
           {/* The URL follows when the user leaves the input, not on every key. */}
           <span onChange={() => setParams({ filter })}>
             <FilterInput label="Filter by name, version or label" value={filter} onChange={setFilter} />
           </span>
           <Segmented
             label="Nodes to show"
-            options={{ all: 'All', unhealthy: 'Unhealthy' }}
+            options={VIEWS}
             value={show}
-            onChange={(value) => setParams({ show: value })}
+            onChange={(value) => setParams({ show: value, health: null })}
           />
         </>
       }
@@ -147,7 +170,7 @@ export function NodeList({ params, fleet }: { params: URLSearchParams; fleet: Fl
       extras={[sources, findings, ...queries]}
       footnote={columns.some((own) => own.label === 'Load') && 'Load is the average number of active sessions.'}
       limit={NODES_MAX}
-      empty="No node has pushed yet. Start one with unum agent."
+      empty={NO_NODES}
     >
       {() =>
         matches.length > 0 ? (

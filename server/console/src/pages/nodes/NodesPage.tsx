@@ -4,6 +4,7 @@ import { useNodes } from '../../state/nodes';
 import type { Route } from '../../state/route';
 import { NodeList } from './NodeList';
 import { NodePage } from './NodePage';
+import { NodeTypes } from './NodeTypes';
 import { Topology } from './Topology';
 
 export function NodesPage({ route }: { route: Route }) {
@@ -12,6 +13,7 @@ export function NodesPage({ route }: { route: Route }) {
   if (type && id) return <NodePage type={type} id={id} tab={route.params.get('tab')} fleet={fleet} />;
   return (
     <>
+      <NodeTypes showsRemoved={route.params.get('show') === 'removed'} />
       <NodeList params={route.params} fleet={fleet} />
       <Topology fleet={fleet} />
     </>

@@ -5,6 +5,7 @@ import { numberColumn, textColumn, type Column } from '../../components/DataTabl
 import { TablePanel } from '../../components/TablePanel';
 import { formatBytes, formatNumber, formatRatio, formatSeconds, formatTime } from '../../lib/format';
 import { nodeCondition } from '../../sql/nodes';
+import { historyOf } from '../../sql/pushed';
 import { sql, type Sql } from '../../sql/template';
 import { useSampleRange } from '../../state/sampleRange';
 import { useScope } from '../../state/scope';
@@ -53,7 +54,7 @@ export function Tables({ engine }: { engine?: string }) {
           subtitle="Estimated by the database"
           table="table_sizes"
           select={sql`SELECT ${NAME}, row_count, data_bytes, index_bytes, total_bytes
-FROM ${table(sql`cluster_table_sizes`)} WHERE ${nodes} ORDER BY total_bytes DESC`}
+FROM ${table('table_sizes')} WHERE ${nodes} ORDER BY total_bytes DESC`}
           columns={[
             number('Rows', 'row_count'),
             number('Data', 'data_bytes', formatBytes),
@@ -67,7 +68,7 @@ FROM ${table(sql`cluster_table_sizes`)} WHERE ${nodes} ORDER BY total_bytes DESC
           subtitle="Rows in the range; scanned ones used no index"
           table="table_activity"
           select={sql`SELECT ${NAME}, rows_read, rows_scanned, rows_inserted, rows_updated, rows_deleted
-FROM totals('table_activity', ${first}, ${last}) WHERE ${nodes}
+FROM totals(${historyOf('table_activity')}, ${first}, ${last}) WHERE ${nodes}
 ORDER BY COALESCE(rows_read, 0) + COALESCE(rows_inserted + rows_updated + rows_deleted, 0) DESC`}
           columns={[
             number('Read', 'rows_read'),
@@ -84,7 +85,7 @@ ORDER BY COALESCE(rows_read, 0) + COALESCE(rows_inserted + rows_updated + rows_d
         subtitle="Not read since the statistics were reset. Check every replica before you drop one."
         table="index_usage"
         select={sql`SELECT ${NAME}, index_name, MAX(total_bytes) AS bytes
-FROM ${table(sql`cluster_index_usage`)} WHERE ${nodes} AND is_unique IS NOT TRUE AND is_primary IS NOT TRUE
+FROM ${table('index_usage')} WHERE ${nodes} AND is_unique IS NOT TRUE AND is_primary IS NOT TRUE
 GROUP BY schema_name, table_name, index_name HAVING SUM(rows_read) = 0 AND COALESCE(SUM(scans), 0) = 0
 ORDER BY bytes DESC, name, index_name`}
         columns={[text('Index', 'index_name'), number('Size', 'bytes', formatBytes)]}
@@ -95,7 +96,7 @@ ORDER BY bytes DESC, name, index_name`}
           title="Vacuum"
           subtitle="Most dead rows first"
           select={sql`SELECT ${NAME}, dead_rows, xid_age, last_vacuum, last_analyze
-FROM ${table(sql`cluster_table_activity`)} WHERE ${nodes} ORDER BY dead_rows DESC`}
+FROM ${table('table_activity')} WHERE ${nodes} ORDER BY dead_rows DESC`}
           columns={[
             number('Dead rows', 'dead_rows'),
             number('Transaction ID age', 'xid_age'),
@@ -110,7 +111,7 @@ FROM ${table(sql`cluster_table_activity`)} WHERE ${nodes} ORDER BY dead_rows DES
           title="Running maintenance"
           table="maintenance_progress"
           select={sql`SELECT object AS name, operation, phase, done_ratio, seconds
-FROM ${table(sql`cluster_maintenance_progress`)} WHERE ${nodes} ORDER BY seconds DESC`}
+FROM ${table('maintenance_progress')} WHERE ${nodes} ORDER BY seconds DESC`}
           columns={[
             text('Operation', 'operation'),
             text('Phase', 'phase'),

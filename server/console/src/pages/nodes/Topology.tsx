@@ -7,14 +7,14 @@ import { NodeLink } from '../../components/cells';
 import { Panel } from '../../components/Panel';
 import { formatSeconds, plural } from '../../lib/format';
 import { groupBy } from '../../lib/group';
+import { health, isHealthy } from '../../lib/health';
 import { replicationGroups, type Link, type Member } from '../../lib/topology';
 import { nodeName, type NodeKey } from '../../sql/nodes';
 import { sql } from '../../sql/template';
-import { isHealthy, NODES_MAX, type Fleet, type FleetNode } from '../../state/nodes';
+import { NODES_MAX, type Fleet, type FleetNode } from '../../state/nodes';
 import { href } from '../../state/route';
 import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
-import { health } from './health';
 
 const GROUPS_SHOWN = 24;
 const CLUSTER_LABEL = 'cluster_node=';
@@ -24,7 +24,8 @@ export const clusterOf = (node: FleetNode) =>
   node.labelList.find((label) => label.startsWith(CLUSTER_LABEL))?.slice(CLUSTER_LABEL.length) ?? '';
 
 function clusters(nodes: FleetNode[]): Member[][] {
-  return [...groupBy(nodes.filter(clusterOf), clusterOf)].map(([cluster, members]) => [
+  const current = nodes.filter((node) => clusterOf(node) && node.status !== 'removed');
+  return [...groupBy(current, clusterOf)].map(([cluster, members]) => [
     { node: cluster, depth: 0, role: 'cluster' },
     ...members
       .map(nodeName)
@@ -58,11 +59,11 @@ export function Topology({ fleet, node }: { fleet: Fleet; node?: string }) {
   const links = useQuery<Link>(sql`
 SELECT t.node_type, t.node_id, server_id, group_id, server_role, port, direction, peer_id, peer_host, peer_port,
   is_connected, i.ip, i.hostname
-FROM ${time.table(sql`cluster_replication_topology`)} t
-LEFT JOIN ${time.table(sql`cluster_node_info`)} i ON i.node_type = t.node_type AND i.node_id = t.node_id
+FROM ${time.table('replication_topology')} t
+LEFT JOIN ${time.table('node_info')} i ON i.node_type = t.node_type AND i.node_id = t.node_id
 ORDER BY t.node_type, t.node_id LIMIT ${NODES_MAX}`);
   const lags = useQuery<NodeKey & { lag_s: number | null }>(sql`
-SELECT node_type, node_id, MAX(lag_s) AS lag_s FROM ${time.table(sql`cluster_replication`)}
+SELECT node_type, node_id, MAX(lag_s) AS lag_s FROM ${time.table('replication')}
 WHERE role = 'replica' AND status = 'up' GROUP BY node_type, node_id`);
   const trees = useMemo(() => replicationGroups(links.answer?.rows ?? []), [links.answer]);
   const groups = [...clusters(fleet.nodes), ...trees].filter(

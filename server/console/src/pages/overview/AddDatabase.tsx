@@ -2,13 +2,14 @@
 
 import { isMissingData } from '../../api/query';
 import { Card } from '../../components/Card';
+import { clusterTable } from '../../sql/pushed';
 import { sql } from '../../sql/template';
 import { useQuery } from '../../state/useQuery';
 
 /** Whether it is known that no agent monitors a database. */
 export function useHasNoDatabase(): boolean {
   const { answer, error } = useQuery(
-    sql`SELECT 1 FROM cluster_sources WHERE kind IN ('mysql', 'postgres', 'redis', 'tidb') LIMIT 1`,
+    sql`SELECT 1 FROM ${clusterTable('sources')} WHERE kind IN ('mysql', 'postgres', 'redis', 'tidb') LIMIT 1`,
   );
   return error ? isMissingData(error) : answer?.rows.length === 0;
 }

@@ -1,92 +1,133 @@
-// All nodes as tiles, colored by utilization. The least healthy nodes come first.
+// Each node type with its health and versions, and its nodes as tiles that are colored by utilization.
 
+import type { ComponentChildren } from 'preact';
 import { Segmented } from '../../components/inputs';
+import { Loading } from '../../components/messages';
 import { Panel } from '../../components/Panel';
-import { formatNumber, formatPercent } from '../../lib/format';
+import { formatNumber, formatPercent, plural } from '../../lib/format';
+import { health, healthRank, isHealthy } from '../../lib/health';
+import { describeCounts, describeFleet, isActive, type NodeType } from '../../lib/nodeTypes';
 import { nodeName } from '../../sql/nodes';
-import { isHealthy, NODES_MAX, useNodes, type FleetNode } from '../../state/nodes';
+import { NODES_MAX } from '../../state/nodes';
+import {
+  NOTABLE_IN_LARGE_TYPE,
+  useConditions,
+  useNodeTypes,
+  useNotableNodes,
+  type NotableNode,
+} from '../../state/nodeTypes';
 import { href, useChoice } from '../../state/route';
 import { isSettled } from '../../state/useQuery';
-import { CRITICAL_PERCENT, health, healthRank, HIGH_PERCENT, METRICS, type Metric } from '../nodes/health';
+import { NO_NODES, RemovedInRange, States, TypeLink, Versions } from '../nodes/typeFacts';
+import { CRITICAL_PERCENT, HIGH_PERCENT, METRICS } from '../nodes/utilization';
 
-/** With more nodes, only the most notable ones have a label. */
-const LABELLED_MAX = 30;
-const LABELLED_IN_LARGE_FLEET = 10;
-const TILES_MAX = 1000;
+const TYPES_SHOWN = 8;
+
+/** In a type with more nodes, only the most notable ones have a label. */
+const LABELLED_MAX = 12;
+
+/** A longer ID, such as a pod's, gets a wide tile. */
+const NARROW_ID_CHARS_MAX = 11;
 
 /** The lower end of each color. */
 const LEVELS = [0, 25, 50, HIGH_PERCENT, CRITICAL_PERCENT];
 
-function Tile({ node, metric, isLabelled }: { node: FleetNode; metric: Metric; isLabelled: boolean }) {
-  const percent = node[metric];
+function Tile({ node, isLabelled }: { node: NotableNode; isLabelled: boolean }) {
+  const { percent } = node;
   const { label, tone } = health(node);
   const level = LEVELS.findLastIndex((least) => percent !== null && percent >= least);
   const color = isHealthy(node) ? `level-${level}` : `unhealthy ${tone}`;
   const problem = node.status === 'up' && percent !== null ? `${label} · ${formatPercent(percent)}` : label;
   const value = isHealthy(node) ? formatPercent(percent) : problem;
-  const title = `${nodeName(node)}: ${node.failure ?? node.findings?.titles ?? value}`;
+  const title = `${nodeName(node)}: ${node.failure ?? node.titles ?? value}`;
   const link = href(`nodes/${nodeName(node)}`);
   // Hundreds of tab stops would trap keyboard users, who have the Nodes page.
   if (!isLabelled) return <a class={`tile ${color}`} href={link} title={title} tabIndex={-1} />;
+  const isWide = !isHealthy(node) || node.node_id.length > NARROW_ID_CHARS_MAX;
   return (
-    <a class={`tile ${color}`} href={link} title={title}>
-      <b>{node.node_id}</b>
-      <span>
-        <span>{node.node_type}</span> <b>{value}</b>
-      </span>
+    <a class={`tile ${color} ${isWide ? 'wide' : ''}`} href={link} title={title}>
+      <b>{node.node_id}</b> <span>{value}</span>
     </a>
   );
 }
 
-function Tiles({ nodes, metric }: { nodes: FleetNode[]; metric: Metric }) {
-  const isLarge = nodes.length > LABELLED_MAX;
-  const load = (node: FleetNode) => (isLarge ? (node[metric] ?? -1) : 0);
-  const sorted = nodes.toSorted((a, b) => healthRank(a) - healthRank(b) || load(b) - load(a));
-  const labelled = isLarge ? LABELLED_IN_LARGE_FLEET : nodes.length;
-  const tiles = (start: number, end: number) =>
-    sorted
-      .slice(start, end)
-      .map((node) => <Tile key={nodeName(node)} node={node} metric={metric} isLabelled={start === 0} />);
+/** `nodes` are the type's most notable ones, in order. */
+function Tiles({ type, nodes }: { type: NodeType; nodes: NotableNode[] }) {
+  const isLarge = type.nodes > LABELLED_MAX;
+  // A few tiles keep their places while their utilization changes.
+  const sorted = isLarge
+    ? nodes
+    : nodes.toSorted((a, b) => healthRank(a) - healthRank(b) || a.node_id.localeCompare(b.node_id));
+  const labelled = isLarge ? NOTABLE_IN_LARGE_TYPE : nodes.length;
+  const tiles = (start: number, end?: number) =>
+    sorted.slice(start, end).map((node) => <Tile key={node.node_id} node={node} isLabelled={start === 0} />);
   return (
     <>
       <div class="tiles">{tiles(0, labelled)}</div>
-      {isLarge && <div class="tiles compact">{tiles(labelled, TILES_MAX)}</div>}
-      <p class="footnote scale">
-        {LEVELS.map((least, level) => (
-          <span key={least}>
-            <i class={`level-${level}`} />
-            {least}%+
-          </span>
-        ))}
-        <a href={href('nodes')}>
-          {nodes.length > TILES_MAX ? `${formatNumber(nodes.length - TILES_MAX)} more nodes` : 'All nodes'}
-        </a>
-      </p>
+      {nodes.length > labelled && <div class="tiles compact">{tiles(labelled)}</div>}
+      {isLarge && type.nodes > nodes.length && (
+        <small>
+          The {formatNumber(nodes.length)} least healthy or busiest of {plural(type.nodes, 'node')}
+        </small>
+      )}
     </>
   );
 }
 
-function counts(nodes: FleetNode[]): string {
-  const critical = nodes.filter((node) => health(node).tone === 'critical').length;
-  const healthy = `${formatNumber(nodes.filter(isHealthy).length)} of ${formatNumber(nodes.length)} healthy`;
-  return critical > 0 ? `${healthy} · ${formatNumber(critical)} critical` : healthy;
+function Section({ type, isCut, children }: { type: NodeType; isCut: boolean; children: ComponentChildren }) {
+  const problems = type.states.filter(({ tone }) => tone !== 'good');
+  return (
+    <div class="node-type" role="group" aria-label={type.name}>
+      <div class="counts">
+        <TypeLink type={type} /> <span>{describeCounts(type)}</span>{' '}
+        {problems.length > 0 && <States type={type} states={problems} />} <Versions type={type} />{' '}
+        <RemovedInRange type={type} isCut={isCut} />
+      </div>
+      {children}
+    </div>
+  );
 }
 
 export function HeatMap() {
-  const { query, sources, findings, nodes: all } = useNodes();
-  const nodes = all.filter((node) => !node.isRetired);
   const [metric, setMetric] = useChoice('color', METRICS, 'cpu');
+  const conditions = useConditions();
+  const { query, types, isRemovedCut } = useNodeTypes(conditions);
+  const notable = useNotableNodes(conditions, metric);
+  const active = types.filter(isActive);
   return (
     <Panel
       title="Nodes"
-      subtitle={isSettled(findings) && counts(nodes)}
+      subtitle={describeFleet(types)}
       tools={<Segmented label="Color by" options={METRICS} value={metric} onChange={setMetric} />}
       query={query}
-      extras={[sources, findings]}
+      extras={[notable.query, ...conditions.probes]}
       limit={NODES_MAX}
-      empty="No node has pushed yet. Start one with unum agent."
+      empty={NO_NODES}
     >
-      {() => <Tiles nodes={nodes} metric={metric} />}
+      {() => (
+        <>
+          {active.slice(0, TYPES_SHOWN).map((type) => {
+            const nodes = notable.byType.get(type.name);
+            return (
+              <Section key={type.name} type={type} isCut={isRemovedCut}>
+                {nodes && <Tiles type={type} nodes={nodes} />}
+              </Section>
+            );
+          })}
+          {!isSettled(notable.query) && <Loading />}
+          <p class="footnote scale">
+            {LEVELS.map((least, level) => (
+              <span key={least}>
+                <i class={`level-${level}`} />
+                {least}%+
+              </span>
+            ))}
+            <a href={href('nodes')}>
+              {active.length > TYPES_SHOWN ? plural(active.length - TYPES_SHOWN, 'more node type') : 'All nodes'}
+            </a>
+          </p>
+        </>
+      )}
     </Panel>
   );
 }

@@ -1,5 +1,6 @@
 // Statements to start from.
 
+import { historyTable } from '../../sql/pushed';
 import { sql } from '../../sql/template';
 import type { TimeWindow } from '../../state/time';
 
@@ -7,16 +8,16 @@ export function examples(time: TimeWindow): Record<string, string> {
   const all = {
     'Busiest nodes': sql`
 SELECT node_id, cpu, memory, disk, status
-FROM ${time.table(sql`cluster_node_info`)}
+FROM ${time.table('node_info')}
 ORDER BY cpu DESC LIMIT 20`,
     'CPU over time': sql`
 SELECT sampled_at, node_type, AVG(cpu) AS cpu
-FROM history.node_info
+FROM ${historyTable('node_info')}
 WHERE status = 'up' AND sampled_at BETWEEN ${time.from} AND ${time.to}
 GROUP BY sampled_at, node_type ORDER BY sampled_at`,
     'Longest-running sessions': sql`
 SELECT node_id, id, user, time, state, info
-FROM ${time.table(sql`cluster_processlist`)}
+FROM ${time.table('processlist')}
 ORDER BY time DESC LIMIT 20`,
     Rules: sql`SELECT name, severity, enabled, status, hint FROM inspection.rules ORDER BY name`,
     Tables: sql`SHOW TABLES`,

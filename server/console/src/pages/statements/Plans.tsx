@@ -6,6 +6,7 @@ import { NodeLink } from '../../components/cells';
 import { Panel } from '../../components/Panel';
 import { formatTime } from '../../lib/format';
 import { nodeCondition, nodeName, type NodeKey } from '../../sql/nodes';
+import { clusterTable, historyOf } from '../../sql/pushed';
 import { onlyIf, sql, type Sql } from '../../sql/template';
 import { useLacking } from '../../state/capabilities';
 import { useSampleRange } from '../../state/sampleRange';
@@ -38,7 +39,7 @@ function useCommands(statement: Sql, isNeeded: boolean) {
   const runners = useQuery<NodeKey>(
     onlyIf(
       lacking.nodes.size > 0,
-      sql`SELECT DISTINCT node_type, node_id FROM cluster_statements_summary
+      sql`SELECT DISTINCT node_type, node_id FROM ${clusterTable('statements_summary')}
 WHERE ${nodeCondition(nodes)} AND ${statement} ORDER BY 1, 2 LIMIT ${RUNNERS_MAX}`,
     ),
     { pollMs: 30_000 },
@@ -57,9 +58,9 @@ SELECT plan, MIN(node) AS node, COUNT(DISTINCT node) AS nodes, MIN(first_seen) A
   MAX(adopted_at) AS adopted_at
 FROM (
   SELECT ${columns}, 0 AS uses, IF(is_current AND change_type = 'added', sampled_at, NULL) AS adopted_at
-  FROM changes('statement_plans', ${first}, ${last}) WHERE ${condition}
+  FROM changes(${historyOf('statement_plans')}, ${first}, ${last}) WHERE ${condition}
   UNION ALL
-  SELECT ${columns}, IF(is_current, 1, 0), NULL FROM ${useTime().table(sql`cluster_statement_plans`)} WHERE ${condition}
+  SELECT ${columns}, IF(is_current, 1, 0), NULL FROM ${useTime().table('statement_plans')} WHERE ${condition}
 ) p GROUP BY plan ORDER BY uses DESC, first_seen DESC LIMIT ${PLANS_MAX}`,
     { pollMs: 30_000 },
   );

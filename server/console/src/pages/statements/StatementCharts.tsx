@@ -3,6 +3,7 @@
 import { formatSeconds, ratio } from '../../lib/format';
 import { HistoryChart, type Bucket, type LineChart } from '../../panels/HistoryChart';
 import { nodeCondition } from '../../sql/nodes';
+import { DATABASE_STATEMENTS } from '../../sql/pushed';
 import { sql, type Sql } from '../../sql/template';
 import { useSampleRange } from '../../state/sampleRange';
 import { useScope } from '../../state/scope';
@@ -44,7 +45,7 @@ SELECT MAX(sampled_at) AS time, SUM(exec_count) AS executions, SUM(sum_errors) A
   MAX(peak_average) / 1e9 AS worst_s, ${perExecution(sql`sum_rows_examined`)} AS examined,
   ${perExecution(sql`sum_result_rows`)} AS returned,
   ${perExecution(sql`sum_affected_rows`)} AS affected
-FROM rates('statements_summary', ${first}, ${last}, ${step})
+FROM rates(${DATABASE_STATEMENTS}, ${first}, ${last}, ${step})
 WHERE ${nodeCondition(useScope().nodes)} AND ${statement} AND is_top_level IS NOT FALSE
 GROUP BY sample_id`);
   return (

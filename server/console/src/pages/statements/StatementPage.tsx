@@ -7,6 +7,7 @@ import { LoadChart } from '../../panels/LoadChart';
 import { Sessions } from '../../panels/Sessions';
 import { SlowQueries } from '../../panels/SlowQueries';
 import { nodeCondition } from '../../sql/nodes';
+import { historyOf } from '../../sql/pushed';
 import { list, onlyIf, sql, transient, type Sql } from '../../sql/template';
 import { useSampleRange } from '../../state/sampleRange';
 import { useScope } from '../../state/scope';
@@ -29,17 +30,17 @@ function useText(digest: string): QueryState<{ statement: string }> {
     );
     return previous && (!isNeeded || (isSettled(own) && !own.answer?.rows.length)) ? previous : own;
   };
-  const completed = useLookup(null, sql`totals('statements_summary', ${first}, ${last})`);
-  const sampled = useLookup(completed, sql`totals('session_activity', ${first}, ${last})`);
-  const failed = useLookup(sampled, sql`totals('database_errors', ${first}, ${last})`);
-  return useLookup(failed, useTime().table(sql`cluster_processlist`), sql`COALESCE(info, digest)`);
+  const completed = useLookup(null, sql`totals(${historyOf('statements_summary')}, ${first}, ${last})`);
+  const sampled = useLookup(completed, sql`totals(${historyOf('session_activity')}, ${first}, ${last})`);
+  const failed = useLookup(sampled, sql`totals(${historyOf('database_errors')}, ${first}, ${last})`);
+  return useLookup(failed, useTime().table('processlist'), sql`COALESCE(info, digest)`);
 }
 
 /** The digests under which a table has the same statement. */
 function useAliases(table: string, text: string | undefined) {
   const { first, last } = useSampleRange();
   const query = sql`
-SELECT DISTINCT digest FROM totals(${table}, ${first}, ${last})
+SELECT DISTINCT digest FROM totals(${historyOf(table)}, ${first}, ${last})
 WHERE ${nodeCondition(useScope().nodes)} AND digest IS NOT NULL AND ${FINGERPRINT} = ${fingerprint(text ?? '')}
 LIMIT ${DIGESTS_MAX}`;
   return useQuery<{ digest: string }>(onlyIf(text !== undefined, query));

@@ -6,6 +6,7 @@ import { TablePanel } from '../../components/TablePanel';
 import { formatSeconds, ratio } from '../../lib/format';
 import { waitClass } from '../../lib/load';
 import { nodeCondition, nodeName, type NodeKey } from '../../sql/nodes';
+import { DATABASE_STATEMENTS, historyOf } from '../../sql/pushed';
 import { sql, type Sql } from '../../sql/template';
 import { useSampleRange } from '../../state/sampleRange';
 import { useScope } from '../../state/scope';
@@ -31,7 +32,7 @@ function Shares({ title, by, columns, statement }: Props & { title: string; by: 
   const { first, last } = useSampleRange();
   const query = useQuery<Share>(sql`
 SELECT *, 100 * time_s / SUM(time_s) OVER () AS percent FROM (
-  SELECT ${by}, SUM(db_time_s) AS time_s FROM totals('session_activity', ${first}, ${last})
+  SELECT ${by}, SUM(db_time_s) AS time_s FROM totals(${historyOf('session_activity')}, ${first}, ${last})
   WHERE ${nodeCondition(useScope().nodes)} AND ${statement} AND db_time_s > 0 GROUP BY ${by}
 ) s ORDER BY time_s DESC LIMIT ${ROWS_MAX}`);
   return (
@@ -90,7 +91,7 @@ export function Nodes({ statement }: Props) {
 SELECT node_type, node_id, schema_name, sample_user, SUM(exec_count) AS executions, SUM(sum_latency / 1e9) AS time_s,
   SUM(sum_errors) AS errors, SUM(sum_rows_examined) AS examined, SUM(sum_result_rows) AS returned,
   SUM(sum_blocks_hit) + SUM(sum_blocks_read) AS blocks
-FROM totals('statements_summary', ${first}, ${last})
+FROM totals(${DATABASE_STATEMENTS}, ${first}, ${last})
 WHERE ${nodeCondition(useScope().nodes)} AND ${statement} AND is_top_level IS NOT FALSE
 GROUP BY node_type, node_id, schema_name, sample_user ORDER BY time_s DESC LIMIT ${ROWS_MAX}`);
   return (

@@ -1,87 +1,142 @@
-// Charts a numeric column of one node's table, by a text column or over all rows.
+// Charts a numeric column of a table on one node or across nodes, as it is or as a rate.
 
-import { isNumeric, isText, type ResultColumn } from '../../api/query';
+import { isNumeric, type ResultColumn } from '../../api/query';
 import { Segmented } from '../../components/inputs';
 import { SERIES_MAX } from '../../components/plot';
+import { formatNumber } from '../../lib/format';
+import { BY_NODE, BY_TYPE, choose, formatColumns, guessRoles, labelColumns } from '../../lib/measure';
 import { byBucket, type SeriesRow } from '../../lib/tables';
 import { HistoryChart } from '../../panels/HistoryChart';
-import { historyName, largestSeries, seriesPeaks, type Measure } from '../../sql/tables';
+import { duplicateKey, largestSeries, readsPeaks, seriesValues, type Measure } from '../../sql/measure';
 import { onlyIf } from '../../sql/template';
 import { useChoice, useParam } from '../../state/route';
-import { useSampleRange } from '../../state/sampleRange';
+import { useSampleRange, type SampleRange } from '../../state/sampleRange';
+import { useTypesOfTable } from '../../state/tables';
+import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
+import { ColumnPicker } from './ColumnPicker';
 
 const AGGREGATES = { sum: 'Sum', average: 'Average', maximum: 'Maximum' };
+const UNITS = { off: 'Value', on: 'Per second' };
 
-/** No column has this name, because theirs are in lower case. */
-const ALL_ROWS = 'All';
+/** The check for duplicate keys reads all rows, and its result rarely changes. */
+const KEY_POLL_MS = 60_000;
 
 type Row = ReturnType<typeof byBucket>[number];
 
-/** A parameter that is one of `names`, by default the first. */
-function useName(param: string, names: string[]): [string, (name: string) => void] {
-  const [name, setName] = useParam(param);
-  return [names.includes(name) ? name : (names[0] ?? ''), setName];
+/** The largest series of a measure, with one row per bucket. */
+function useSeries(measure: Measure) {
+  const isGrouped = measure.by.length > 0;
+  const ranking = useQuery<{ series: string; total: string }>(onlyIf(isGrouped, largestSeries(measure, SERIES_MAX)));
+  const ranked = ranking.answer?.rows ?? [];
+  const isReady = !isGrouped || ranked.length > 0;
+  const values = useQuery<SeriesRow>(onlyIf(isReady, seriesValues(measure, ranked.map((row) => row.series).sort())));
+  const main = isReady ? values : ranking;
+  const rows = values.answer?.rows ?? [];
+  return {
+    query: { ...main, answer: main.answer && { ...main.answer, rows: byBucket(rows) } },
+    extras: isGrouped && isReady ? [ranking] : [],
+    names: [...new Set(rows.flatMap((row) => row.series ?? []))].sort(),
+    total: Number(ranked[0]?.total ?? 0),
+  };
+}
+
+function describePoints(measure: Measure, { isCoarse, step }: SampleRange): string {
+  if (measure.isRate)
+    return isCoarse ? `Increase per second, averaged over ${step.text} samples` : 'Increase per second';
+  if (!isCoarse) return 'At each sample';
+  return readsPeaks(measure) ? `Peak of every ${step.text} samples` : `One of every ${step.text} samples`;
+}
+
+function caveats(measure: Measure, total: number): string {
+  const notes = [];
+  if (total > SERIES_MAX) notes.push(`Only the ${SERIES_MAX} largest of ${formatNumber(total)} series are drawn.`);
+  if (!readsPeaks(measure)) notes.push('A node counts only while its table is current.');
+  if (measure.isRate) notes.push('A rate can be too low where a node or row starts, restarts or ends.');
+  return notes.join(' ');
 }
 
 interface Props {
   table: string;
-  node: string;
+  /** Charts only this node's rows. */
+  node?: string;
   /** The pushed columns, of which at least one is numeric. */
   columns: ResultColumn[];
 }
 
 export function TableHistory({ table, node, columns }: Props) {
-  const numbers = columns.filter(isNumeric).map(({ name }) => name);
-  const splits = [...columns.filter(isText).map(({ name }) => name), ALL_ROWS];
-  const [column, setColumn] = useName('column', numbers);
-  const [by, setBy] = useName('by', splits);
+  const [column, setColumn] = useParam('column');
+  const [by, setBy] = useParam('by');
+  const [rate, setRate] = useParam('rate');
+  const [key, setKey] = useParam('key');
+  const [type, setType] = useParam('type');
   const [aggregate, setAggregate] = useChoice('aggregate', AGGREGATES, 'sum');
   const range = useSampleRange();
-  const measure: Measure = {
-    table,
-    node,
-    column: historyName(column, columns),
-    by: by === ALL_ROWS ? undefined : historyName(by, columns),
-    aggregate,
-    range,
-  };
+  const choice = choose({ column, by, rate, key }, columns, guessRoles(columns));
+  const measure: Measure = { ...choice, table, columns, nodes: node ?? type, aggregate, range };
 
-  // One more than are drawn shows whether there are others.
-  const ranking = useQuery<{ series: string }>(largestSeries(measure, SERIES_MAX + 1));
-  const ranked = ranking.answer?.rows.map((row) => row.series) ?? [];
-  const names = ranked.slice(0, SERIES_MAX).sort();
-  const peaks = useQuery<SeriesRow>(onlyIf(names.length > 0, seriesPeaks(measure, names)));
-  const main = names.length > 0 ? peaks : ranking;
-  const query = { ...main, answer: main.answer && { ...main.answer, rows: byBucket(peaks.answer?.rows ?? []) } };
+  const { query, extras, names, total } = useSeries(measure);
+  const rows = useTime().table(table);
+  const duplicates = useQuery(onlyIf(choice.isRate, duplicateKey(measure, rows)), { pollMs: KEY_POLL_MS });
+  const types = useTypesOfTable(table, !node);
+  const labels = labelColumns(columns, choice.column);
+  const controls = (
+    <>
+      <div role="group" aria-label="Measure">
+        <Segmented label="Combine rows by" options={AGGREGATES} value={aggregate} onChange={setAggregate} />
+        <select aria-label="Column" value={choice.column} onChange={(event) => setColumn(event.currentTarget.value)}>
+          {columns.filter(isNumeric).map(({ name }) => (
+            <option key={name} value={name}>
+              of {name}
+            </option>
+          ))}
+        </select>
+        {!node && (types.length > 1 || type !== '') && (
+          <select aria-label="Node type" value={type} onChange={(event) => setType(event.currentTarget.value)}>
+            {[...new Set(['', ...types, type])].map((name) => (
+              <option key={name} value={name}>
+                on {name || 'all nodes'}
+              </option>
+            ))}
+          </select>
+        )}
+      </div>
+      <ColumnPicker
+        label="Group by"
+        offered={node ? labels : [BY_TYPE, BY_NODE, ...labels]}
+        chosen={choice.by}
+        onChange={(chosen) => setBy(formatColumns(chosen))}
+      />
+      {choice.isRate && (
+        <ColumnPicker
+          label="Row key"
+          offered={labels}
+          chosen={choice.key}
+          fixed={choice.by}
+          onChange={(chosen) => setKey(formatColumns(chosen))}
+        />
+      )}
+    </>
+  );
   return (
     <HistoryChart<Row>
       title="History"
-      subtitle={range.isCoarse ? `Peak of every ${range.step.text} samples` : 'At each sample'}
-      tools={
-        <>
-          <Segmented label="Combine rows by" options={AGGREGATES} value={aggregate} onChange={setAggregate} />
-          <select aria-label="Column" value={column} onChange={(event) => setColumn(event.currentTarget.value)}>
-            {numbers.map((name) => (
-              <option key={name} value={name}>
-                of {name}
-              </option>
-            ))}
-          </select>
-          <select aria-label="Series" value={by} onChange={(event) => setBy(event.currentTarget.value)}>
-            {splits.map((name) => (
-              <option key={name} value={name}>
-                {name === ALL_ROWS ? 'over all rows' : `by ${name}`}
-              </option>
-            ))}
-          </select>
-        </>
-      }
+      subtitle={describePoints(measure, range)}
+      tools={<Segmented label="Show" options={UNITS} value={choice.isRate ? 'on' : 'off'} onChange={setRate} />}
+      controls={controls}
       query={query}
-      extras={main === peaks ? [ranking] : []}
+      extras={[...extras, duplicates]}
       lines={Object.fromEntries(names.map((name) => [name, (row: Row) => row.values.get(name)]))}
-      footnote={ranked.length > SERIES_MAX && `Only the ${SERIES_MAX} largest series are drawn.`}
-      empty="No sample in this range has a current value of this column."
+      note={
+        Boolean(duplicates.answer?.rows.length) &&
+        'Some rows of a node have the same key, so their rates are missing. Add the columns that tell them apart to the row key.'
+      }
+      footnote={caveats(measure, total)}
+      empty={
+        choice.isRate
+          ? 'This range has no rate of this column. A rate needs two pushes of the same row.'
+          : 'No sample in this range has a current value of this column.'
+      }
     />
   );
 }

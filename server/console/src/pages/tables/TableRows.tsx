@@ -11,7 +11,7 @@ import { Panel } from '../../components/Panel';
 import { formatNumber, formatTime, plural } from '../../lib/format';
 import { isOutdated, ownColumns, stateOf, type NodeTable } from '../../lib/tables';
 import { nodeCondition, nodeName } from '../../sql/nodes';
-import { clusterTable, containsText, orderBy } from '../../sql/tables';
+import { containsText, orderBy } from '../../sql/tables';
 import { onlyIf, sql, type Sql } from '../../sql/template';
 import { useParam } from '../../state/route';
 import type { NodeTables } from '../../state/tables';
@@ -99,14 +99,16 @@ export function TableRows({ table, node, schema, nodes }: Props) {
   const keys =
     ADDED_KEYS.get(sort.label ?? '') ?? columns.map(({ name }) => name).filter((name) => name === sort.label);
   const select = sql`
-SELECT * FROM ${time.table(clusterTable(table))}
+SELECT * FROM ${time.table(table)}
 WHERE ${node ? nodeCondition(node) : sql`TRUE`} AND ${containsText(columns, filter, !node)}`;
   const { query, isSorting } = useSorted(onlyIf(Boolean(schema.answer), select), orderBy(keys, sort.direction));
 
   const count = query.answer?.rows.length ?? 0;
   const total = nodes.query.answer?.isCut ? 0 : nodes.rows.reduce((sum, row) => sum + Number(row.row_count ?? 0), 0);
   const isPartial = (filter !== '' || count === ROWS_MAX) && total > count;
-  const size = isPartial ? `${formatNumber(count)} of ${plural(total, 'row')}` : plural(count, 'row');
+  const size = isPartial
+    ? `${formatNumber(count)} of ${plural(total, 'row')}`
+    : `${count === ROWS_MAX && total === 0 ? 'first ' : ''}${plural(count, 'row')}`;
   const shown = ownColumns(query.answer?.columns ?? []);
   return (
     <Panel

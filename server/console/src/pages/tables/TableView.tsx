@@ -1,11 +1,10 @@
-// One pushed table: its rows, with their history on one node, or with the state of each node.
+// One pushed table: its rows and their history, on one node or on all, with the state of each.
 
 import { isDenied, isNumeric, type AnyRow } from '../../api/query';
 import { DataTable, type Column } from '../../components/DataTable';
 import { Panel } from '../../components/Panel';
 import { ownColumns, type NodeTable } from '../../lib/tables';
 import { nodeName } from '../../sql/nodes';
-import { clusterTable } from '../../sql/tables';
 import { sql } from '../../sql/template';
 import { useNodesOfTable, type NodeTables } from '../../state/tables';
 import { useTime } from '../../state/time';
@@ -31,7 +30,6 @@ function Nodes({ nodes }: { nodes: NodeTables }) {
   return (
     <Panel
       title="Nodes"
-      subtitle="Open a node to chart its history"
       query={nodes.query}
       extras={[nodes.problems]}
       empty="No node has this table at the selected time."
@@ -44,13 +42,15 @@ function Nodes({ nodes }: { nodes: NodeTables }) {
 export function TableView({ table, node }: { table: string; node?: string }) {
   const time = useTime();
   // The columns that the user may read at the selected time.
-  const schema = useQuery<AnyRow>(sql`SELECT * FROM ${time.table(clusterTable(table))} LIMIT 0`);
+  const schema = useQuery<AnyRow>(sql`SELECT * FROM ${time.table(table)} LIMIT 0`);
   const nodes = useNodesOfTable(table, node);
   const columns = ownColumns(schema.answer?.columns ?? []);
+  const history = columns.some(isNumeric) && <TableHistory table={table} node={node} columns={columns} />;
   return (
     <>
+      {!node && history}
       <TableRows table={table} node={node} schema={schema} nodes={nodes} />
-      {node && columns.some(isNumeric) && <TableHistory table={table} node={node} columns={columns} />}
+      {node && history}
       {!node && !(schema.error && isDenied(schema.error)) && <Nodes nodes={nodes} />}
     </>
   );

@@ -1,6 +1,7 @@
 // The Tables page: the list at `#/tables`, and one table on all nodes at `#/tables/NAME`.
 
 import { href, type Route } from '../../state/route';
+import { Scope } from '../../state/scope';
 import { useTables } from '../../state/tables';
 import { TableList } from './TableList';
 import { TableView } from './TableView';
@@ -17,7 +18,9 @@ export function TablesPage({ route }: { route: Route }) {
       <div class="toolbar">
         <a href={href('tables')}>All tables</a>
       </div>
-      <TableView table={table} />
+      <Scope nodes="">
+        <TableView table={table} />
+      </Scope>
     </>
   );
 }

@@ -7,6 +7,7 @@ import { NodeLink } from '../../components/cells';
 import { ChangeButton } from '../../components/Confirm';
 import { localizeTimes } from '../../lib/format';
 import { nodeCondition } from '../../sql/nodes';
+import { clusterTable } from '../../sql/pushed';
 import { integer, sql } from '../../sql/template';
 import { useLacking } from '../../state/capabilities';
 import { href } from '../../state/route';
@@ -16,7 +17,7 @@ import { KillButtons, type Target } from '../KillButtons';
 /** The diagnosis is as old as its last sample, so the confirmation shows what the session is doing now. */
 function Kill({ node, session_id, query_only }: Extract<Action, { type: 'kill' }>) {
   const { answer, error } = useQuery<Target>(sql`
-SELECT node_type, node_id, status, id, user, host, info FROM cluster_processlist
+SELECT node_type, node_id, status, id, user, host, info FROM ${clusterTable('processlist')}
 WHERE ${nodeCondition(node)} AND id = ${integer(String(session_id))}`);
   const lacking = useLacking('kill', node);
   if (error)

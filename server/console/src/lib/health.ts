@@ -1,24 +1,24 @@
-// How a node's health and utilization are named and colored.
+// How a node's health is named, colored and ranked.
 
-import type { Tone } from '../../components/Badge';
-import type { FleetNode } from '../../state/nodes';
+import type { Tone } from '../components/Badge';
 
-export const METRICS = { cpu: 'CPU', memory: 'Memory', disk: 'Disk' };
-export type Metric = keyof typeof METRICS;
-
-/** Utilization from which a node is shown as busy, and as nearly exhausted. */
-export const HIGH_PERCENT = 75;
-export const CRITICAL_PERCENT = 90;
-
-export function utilizationTone(percent: number | null): Tone | undefined {
-  if (percent === null || percent < HIGH_PERCENT) return undefined;
-  return percent < CRITICAL_PERCENT ? 'warning' : 'critical';
+export interface Condition {
+  status: string;
+  /** Why a source of the node cannot be read. */
+  failure?: string;
+  findings?: { severity: 'warning' | 'critical' };
+  /** Whether the node stopped pushing because it was removed from its agent. */
+  isRetired?: boolean;
 }
 
-type Condition = Pick<FleetNode, 'status' | 'failure' | 'findings' | 'isRetired'>;
+export interface Health {
+  label: string;
+  tone: Tone;
+}
 
 /** The node's worst problem. */
-export function health({ status, failure, findings, isRetired }: Condition): { label: string; tone: Tone } {
+export function health({ status, failure, findings, isRetired }: Condition): Health {
+  if (status === 'removed') return { label: 'removed', tone: 'neutral' };
   if (isRetired) return { label: 'retired', tone: 'neutral' };
   if (status === 'down') return { label: 'down', tone: 'critical' };
   // A node whose agent pushes but cannot read its database is `stale` in SQL, which understates the problem.
@@ -31,3 +31,8 @@ export function health({ status, failure, findings, isRetired }: Condition): { l
 
 /** Sorts the least healthy nodes first. */
 export const healthRank = (node: Condition) => ['critical', 'warning', 'good', 'neutral'].indexOf(health(node).tone);
+
+export const isHealthy = (node: Condition) => health(node).tone === 'good';
+
+/** Whether the node is expected to push. */
+export const isPresent = (node: Condition) => node.status !== 'removed' && !node.isRetired;
