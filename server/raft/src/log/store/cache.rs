@@ -121,6 +121,11 @@ impl Shared {
         self.terms.range(..=index).next_back().filter(|_| is_there).map(|(_, term)| *term)
     }
 
+    /// Whether the log has this entry, or has been purged up to it.
+    pub(super) fn has_stored(&self, id: LogId) -> bool {
+        id.index < self.start() || self.term_at(id.index) == Some(id.leader_id.term)
+    }
+
     /// The fingerprint of the entry at this index, unless it is purged or missing.
     pub(super) fn fingerprint_at(&self, index: u64) -> Option<Fingerprint> {
         Some(Fingerprint { id: log_id(self.term_at(index)?, index), hash: *self.hashes.get(&index)? })

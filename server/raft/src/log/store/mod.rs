@@ -119,6 +119,8 @@ impl LoggedTerms {
     /// The first of `ids` that conflicts with this log at or before `committed`.
     pub fn contradicted_by(&self, ids: impl Iterator<Item = LogId>, committed: LogId) -> Option<LogId> {
         let shared = self.0.lock();
+        // Raft reports a snapshot as committed before it has removed the uncommitted entries that the snapshot replaces.
+        let committed = [Some(committed), shared.committed].into_iter().flatten().find(|id| shared.has_stored(*id))?;
         // The term of a purged entry is unknown, but cannot exceed that of the committed entry.
         let is_wrong = |id: &LogId| match shared.term_at(id.index) {
             Some(term) => term != id.leader_id.term,
@@ -461,4 +463,32 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
 fn missing(index: u64) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index} is not in the log"))
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::entry::RaftEntry;
+
+    use super::codec::log_id;
+    use super::*;
+
+    /// A deposed leader of term 3 has committed entry 1, and not entry 2. The leader of term 4 has replaced the latter.
+    #[test]
+    fn uncommitted_entries_contradict_nothing_while_a_snapshot_replaces_them() {
+        let mut shared = Shared::default();
+        (0..3).for_each(|index| shared.push(RaftEntry::new(log_id(3, index), EntryPayload::Blank), 0));
+        shared.committed = Some(log_id(3, 1));
+        let log = LoggedTerms(Arc::new(Mutex::new(shared)));
+        let contradicts = |id, committed| log.contradicted_by(std::iter::once(id), committed).is_some();
+
+        for snapshot in [log_id(4, 2), log_id(4, 9)] {
+            assert!(!contradicts(log_id(4, 2), snapshot), "{snapshot}");
+            assert!(contradicts(log_id(4, 1), snapshot), "{snapshot}");
+        }
+        assert!(contradicts(log_id(4, 2), log_id(3, 2)));
+
+        log.0.lock().purge((log_id(4, 9), 0));
+        assert!(!contradicts(log_id(4, 2), log_id(4, 9)));
+        assert!(contradicts(log_id(5, 2), log_id(4, 9)));
+    }
 }
