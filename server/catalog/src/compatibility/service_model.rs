@@ -266,6 +266,14 @@ fn every_process_ends_with_the_values_of_the_model() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// In these histories, a canary's value is pruned beneath newer ones, which are then rolled back or rejected.
+#[test]
+fn value_of_a_canary_outlasts_pruning() {
+    for seed in [51_564, 71_554, 71_626, 88_050, 97_914] {
+        assert_eq!(run_at(FeatureLevel::V5, seed), Ok(()), "seed {seed}");
+    }
+}
+
 #[test]
 fn rules_of_level_4_lose_values() {
     let failed = (0..50).filter(|seed| run_at(FeatureLevel::V4, *seed).is_err()).count();

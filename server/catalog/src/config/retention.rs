@@ -25,13 +25,22 @@ impl State {
         let is_in_use = || {
             let mut values = self.candidates(setting).take(1).chain(self.unrejected(setting).take(VALUES_KEPT));
             values.any(|value| value.change == id)
-                // Only the target shows that a canary's value, which may lie beneath the node's own, is meant for it.
-                || (!self.is_released(id) && self.inherited_values(setting).take(1).any(|(change, _)| change == id))
+                // Only the target shows that a canary's value, which may lie beneath others, is meant for it.
+                || (!self.is_released(id) && self.may_be_inherited(id, setting))
                 || self.own_values(setting).take(VALUES_KEPT).any(|value| value.change == id)
         };
         target.state.is_open()
             || self.active_rollout(id).is_some()
             || (self.nodes.contains_key(&setting.node) && is_in_use())
+    }
+
+    /// Whether a type's value is the node's newest, or would be after rejections and a rollback.
+    fn may_be_inherited(&self, id: ChangeId, setting: &Setting) -> bool {
+        let key = setting.type_key();
+        let is_accepted = |change: &ChangeId| self.type_value(&key, *change).is_some_and(|value| value.is_accepted);
+        let changes = || self.inherited_values(setting).map(|(change, _)| change);
+        let newer = changes().take_while(|change| *change > id);
+        newer.filter(is_accepted).nth(VALUES_KEPT - 1).is_none() && changes().find(|change| *change <= id) == Some(id)
     }
 
     fn needs_change(&self, id: ChangeId) -> bool {
