@@ -128,7 +128,7 @@ pub(crate) fn level_of(change: &Kind) -> FeatureLevel {
     match change {
         Kind::RecordEvent(_) | Kind::StartRollout(_) | Kind::StepRollout(_) => FeatureLevel::V3,
         Kind::CreateCollector(_) | Kind::DropCollector(_) => FeatureLevel::V4,
-        Kind::Prune(_) | Kind::RemoveAbandoned(_) => FeatureLevel::V5,
+        Kind::Prune(_) | Kind::RemoveAbandoned(_) | Kind::SetTableKeys(_) | Kind::ReserveTable(_) => FeatureLevel::V5,
         _ => FeatureLevel::V2,
     }
 }
@@ -251,6 +251,8 @@ impl Transition<'_> {
             Kind::StepRollout(step) => self.step_rollout(step)?,
             Kind::CreateCollector(create) => self.create_collector(create)?,
             Kind::DropCollector(drop) => self.drop_collector(drop)?,
+            Kind::SetTableKeys(set) => self.set_table_keys(set)?,
+            Kind::ReserveTable(reserve) => self.reserve_table(&reserve)?,
             // These are idempotent, so their change keys would only evict useful ones.
             Kind::RemoveAbandoned(node) => return self.remove_abandoned(&node).map(|()| Changed::Made),
             Kind::Prune(prune) => {

@@ -15,6 +15,7 @@
 //! - [`views`] has view definitions, and [`kills`] has requests to kill database sessions.
 //! - [`collectors`] has the queries that agents run on their databases.
 //! - [`history`] has the index of samples, and [`rules`] has rules and their findings.
+//! - [`table_options`] has the keys and reservations of tables, and [`producers`] follows their counters' processes.
 //! - [`past`] limits finished changes, tombstones and unused leases.
 //! - [`columnar`] has Arrow views of tables.
 //!
@@ -39,6 +40,7 @@ mod model_tests;
 mod node;
 mod omitted_columns;
 pub mod past;
+pub mod producers;
 mod proposal;
 mod publisher;
 mod publisher_identity;
@@ -50,6 +52,7 @@ mod schema;
 mod segments;
 mod state;
 mod stored;
+pub mod table_options;
 mod unused;
 mod usage;
 pub mod views;

@@ -39,7 +39,7 @@ pub struct ColumnFacts {
 /// A widening of a column's type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Widened {
-    /// The previous type.
+    /// The previous type. From level 5 on, a column that widens again keeps its original type here.
     pub from: DataType,
     /// The revision of the widening.
     pub revision: u64,
@@ -98,6 +98,20 @@ impl KnownSchema {
         typed
     }
 
+    /// A copy in which the column at `position` has type `of`, and still counts as widened.
+    pub(super) fn less_widened(&self, position: usize, of: DataType) -> Self {
+        let mut typed = self.clone();
+        typed.schema.columns[position].data_type = of;
+        typed
+    }
+
+    /// A copy with one more column, unless the name is taken or the table is at its limit.
+    pub(super) fn with_column(&self, column: Column) -> Option<Self> {
+        let columns = self.schema.columns.iter().cloned().chain([column]).collect();
+        let facts = self.facts.iter().cloned().chain([ColumnFacts { has_type: true, widened: None }]).collect();
+        Some(Self { schema: TableSchema::new(self.name.clone(), columns).ok()?, facts })
+    }
+
     /// The schema after a push adds or widens columns, or `None` if it is unchanged. Fails at the column limit.
     pub(super) fn grown(
         &self,
@@ -140,7 +154,11 @@ impl KnownSchema {
                 let holds_known = |wider| state.retained_values(pushed, node, position).all(|value| value.fits(wider));
                 match known.widened_by(holds_known, values.clone()) {
                     same if same == known => continue,
-                    wider => (wider, ColumnFacts { has_type: true, widened: Some(widening(known)) }),
+                    wider => {
+                        let earlier = facts.widening(known).filter(|_| state.level() >= FeatureLevel::V5);
+                        let original = earlier.map_or(known, |earlier| earlier.from);
+                        (wider, ColumnFacts { has_type: true, widened: Some(widening(original)) })
+                    }
                 }
             };
             let of = grown.get_or_insert_with(|| self.clone());

@@ -9,7 +9,8 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, NodeName, TableName, UserName, Who, limits};
 use unum_proto::stored::{
-    Declarations, Kill, Level, OmittedColumns, PublisherIdentity, Refusals, Rollout, TargetDetails, View,
+    Declarations, Kill, Level, OmittedColumns, Producer, PublisherIdentity, Refusals, Rollout, TableOptions,
+    TargetDetails, View,
 };
 
 use crate::addresses::Addresses;
@@ -17,12 +18,13 @@ use crate::change::ChangeKeys;
 use crate::collectors::Collectors;
 use crate::columnar::chunks::Chunks;
 use crate::config::{Config, HeldTypeValues, Setting, TypeValues};
-use crate::encoding::record_kind::{DECLARATIONS, OMITTED_COLUMNS};
+use crate::encoding::record_kind::{DECLARATIONS, OMITTED_COLUMNS, PRODUCER, TABLE_OPTIONS};
 use crate::encoding::record_map::RecordMap;
 use crate::encoding::state_hash::{Hashed, Part};
 use crate::history::History;
 use crate::node::{Node, NodeStatus};
 use crate::past::{Fences, Sizes};
+use crate::producers::Ended;
 use crate::publisher::Publisher;
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::rules::Rules;
@@ -68,6 +70,12 @@ pub struct State {
     pub(super) declarations: RecordMap<DECLARATIONS, NodeName, Declarations>,
     /// From level 5 on, the columns that nodes do not publish.
     pub(super) omitted_columns: RecordMap<OMITTED_COLUMNS, (NodeKey, TableName), OmittedColumns>,
+    /// From level 5 on, the keys, counters and reservations of tables.
+    pub(super) table_options: RecordMap<TABLE_OPTIONS, TableName, TableOptions>,
+    /// From level 5 on, the process behind each node's rows of a declared table.
+    pub(super) producers: RecordMap<PRODUCER, (NodeKey, TableName), Producer>,
+    /// From level 5 on, the last counters of the processes that ended recently.
+    pub(super) ended: Ended,
     /// From level 5 on, the epochs of deleted tombstones.
     pub(super) fences: Fences,
     /// Derived from the records of changes and removed nodes.

@@ -1,16 +1,19 @@
-//! Columns that are TEXT only because some rows hold strings, and their return to the type of the other values.
+//! Columns that some rows have widened, and their return to the type of the other values.
 //!
 //! Rows are stored as pushed, so narrowing changes only the schema. It never parses a string: while any row holds one,
-//! even `007` or `12`, the column stays TEXT. It starts at feature level 2, where `ALTER TABLE … MODIFY` reliably marks
-//! a type as deliberate.
+//! even `007` or `12`, the column stays TEXT. TEXT narrows from feature level 2 on, where `ALTER TABLE … MODIFY`
+//! reliably marks a type as deliberate, and every other type from level 5 on.
 
 use std::sync::Arc;
 
-use unum_proto::model::{DataType, FeatureLevel, NodeKey, TableName};
+use unum_proto::model::{DataType, FeatureLevel, NodeKey, TableName, ValueRef};
 
 use crate::apply::Transition;
-use crate::stored::first_string;
-use crate::{ColumnFacts, Hashed, KnownSchema, State, Widened};
+use crate::{ColumnFacts, Hashed, KnownSchema, State, Table, Widened};
+
+/// The types that a column tries, in this order, while some value does not fit its previous one.
+const NARROWER_THAN_BLOB: [DataType; 5] =
+    [DataType::Int64, DataType::UInt64, DataType::Float64, DataType::Timestamp, DataType::Text];
 
 impl ColumnFacts {
     /// The last widening of a column whose type is now `current`.
@@ -30,23 +33,44 @@ impl KnownSchema {
 }
 
 impl State {
-    /// The type to which a widened TEXT column can return, because no row or unfinished upload needs TEXT.
+    /// The position and the previous type of each column of a table that may narrow again.
+    pub fn narrowable_columns<'a>(&self, table: &'a Table) -> impl Iterator<Item = (usize, DataType)> + use<'a> {
+        let level = self.level();
+        table.schema.columns_and_facts().enumerate().filter_map(move |(position, (column, facts))| {
+            let since = if column.data_type == DataType::Text { FeatureLevel::V2 } else { FeatureLevel::V5 };
+            Some((position, facts.widening(column.data_type).filter(|_| level >= since)?.from))
+        })
+    }
+
+    /// The type to which a widened column can return, because no row or unfinished upload needs its current one.
     pub fn restorable_type(&self, name: &TableName, position: usize) -> Option<DataType> {
-        let table = self.tables.get(name).filter(|_| self.level() >= FeatureLevel::V2)?;
-        let (_, previous) = table.schema.widened_to_text().find(|(widened, _)| *widened == position)?;
+        let table = self.tables.get(name)?;
+        let (_, previous) = self.narrowable_columns(table).find(|(widened, _)| *widened == position)?;
+        let column = &table.schema.columns[position];
         let fits = |data_type: &DataType| {
             let uploads = self.all_unfinished().filter(|(_, table, _)| *table == name);
             let mut rows = table.row_refs().chain(uploads.flat_map(|(.., upload)| upload.pieces().row_refs()));
-            rows.all(|row| row.value(position).fits(*data_type))
+            rows.all(|row| row.value(position).fits(*data_type)) && self.ended_rows_fit(name, &column.name, *data_type)
         };
-        [previous, DataType::Int64, DataType::UInt64, DataType::Float64, DataType::Timestamp].into_iter().find(fits)
+        let between: &[DataType] = match column.data_type {
+            DataType::Text => &NARROWER_THAN_BLOB[..NARROWER_THAN_BLOB.len() - 1],
+            DataType::Bytes => &NARROWER_THAN_BLOB,
+            _ => &[],
+        };
+        std::iter::once(previous).chain(between.iter().copied()).find(fits)
     }
 
-    /// The widened TEXT columns in which a node has strings.
+    /// The widened columns in which a node has values that need the wider type.
     pub(crate) fn columns_kept_wide_by(&self, node: &NodeKey, name: &TableName) -> Vec<usize> {
         let Some(table) = self.tables.get(name) else { return Vec::new() };
-        let has_string = |position: &usize| first_string(table.node_rows(node), *position).is_some();
-        table.schema.widened_to_text().map(|(position, _)| position).filter(has_string).collect()
+        let is_kept_wide = |&(position, previous): &(usize, DataType)| {
+            table.node_rows(node).any(|row| match (table.schema.columns[position].data_type, row.value(position)) {
+                (DataType::Text, value) => matches!(value, ValueRef::Text(_)),
+                (DataType::Bytes, value) => matches!(value, ValueRef::Bytes(_)),
+                (_, value) => !value.fits(previous),
+            })
+        };
+        self.narrowable_columns(table).filter(is_kept_wide).map(|(position, _)| position).collect()
     }
 }
 
@@ -55,7 +79,11 @@ impl Transition<'_> {
     pub(crate) fn restore_type(&mut self, name: &TableName, position: usize) {
         let Some(data_type) = self.state.restorable_type(name, position) else { return };
         let before = Arc::clone(&self.state.tables[name].schema);
-        let schema = Hashed::schema(before.with_type(position, data_type));
+        let is_original = before.facts(position).widening(data_type).is_none();
+        let schema = Hashed::schema(match is_original || self.state.level() < FeatureLevel::V5 {
+            true => before.with_type(position, data_type),
+            false => before.less_widened(position, data_type),
+        });
         self.state.replaced(Some(before.part()), Some(schema.part()));
         let table = self.table_mut(name);
         table.schema = Arc::new(schema);
@@ -65,7 +93,7 @@ impl Transition<'_> {
 
 #[cfg(test)]
 mod tests {
-    use unum_proto::model::DataType::{Float64, Int64, Text};
+    use unum_proto::model::DataType::{Bool, Bytes, Float64, Int64, Text};
     use unum_proto::model::Value;
     use unum_proto::model::{Kept, NodeDescription, Part, Placement, Push, TableSchema, TableSnapshot};
 
@@ -79,7 +107,7 @@ mod tests {
     impl Catalog {
         fn at(level: FeatureLevel) -> Self {
             let mut catalog = Self(State::default());
-            if level > FeatureLevel::V1 {
+            for level in (2..=level.get()).map(FeatureLevel::new) {
                 catalog.apply(Command::SetLevel { at_us: 1, level });
             }
             catalog
@@ -89,8 +117,7 @@ mod tests {
         fn apply(&mut self, command: Command) -> Option<DataType> {
             let state = &mut self.0;
             state.apply(state.revision + 1, command);
-            let records = state.records().map(|(key, record)| (key, record.to_owned())).collect::<Vec<_>>();
-            assert_eq!(State::restore(state.revision, records).unwrap().hash(), state.hash());
+            assert_eq!(State::decode(state.revision, state.encoded_records()).unwrap().hash(), state.hash());
             Some(state.tables.values().next()?.schema.columns[0].data_type)
         }
 
@@ -169,6 +196,33 @@ mod tests {
         }
         let mut db = Catalog::at(FeatureLevel::V2);
         assert_eq!([db.push("a", "12"), db.push("a", 5), db.sweep()], [Text; 3], "numbers declared as TEXT");
+    }
+
+    #[test]
+    fn every_widened_column_regains_its_type_from_level_5_on() {
+        let bytes = Value::Bytes(vec![0xff]);
+        for (usual, odd, narrow, wide) in [
+            (Value::from("x"), bytes.clone(), Text, Bytes),
+            (9.into(), bytes, Int64, Bytes),
+            (9.into(), 1.5.into(), Int64, Float64),
+            (true.into(), 2.into(), Bool, Int64),
+        ] {
+            for (level, last) in [(FeatureLevel::V4, wide), (FeatureLevel::V5, narrow)] {
+                let mut db = Catalog::at(level);
+                assert_eq!([db.push("a", usual.clone()), db.push("b", odd.clone()), db.sweep()], [narrow, wide, wide]);
+                assert_eq!([db.push("b", usual.clone()), db.push("c", odd.clone())], [last, wide]);
+                db.apply(Command::RemoveNode { at_us: 3, node: NodeKey::parse("db", "c").unwrap() });
+                assert_eq!(db.sweep(), last);
+            }
+        }
+    }
+
+    #[test]
+    fn column_that_widened_several_times_narrows_step_by_step() {
+        let mut db = Catalog::at(FeatureLevel::V5);
+        let widened = [db.push("a", 9), db.push("b", 1.5), db.push("c", "N/A"), db.push("d", Value::Bytes(vec![0xff]))];
+        assert_eq!(widened, [Int64, Float64, Text, Bytes]);
+        assert_eq!([db.push("d", 1), db.push("c", 1), db.push("b", 1)], [Text, Float64, Int64]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The row keys of built-in tables. Pushed schemas declare none.
+//! The row keys of built-in tables.
 
 /// The columns that identify a row of a built-in table within one node. Empty if each node has one row.
 pub fn key_of(table: &str) -> Option<&'static [&'static str]> {

@@ -32,6 +32,7 @@ mod frames;
 mod index;
 mod index_cache;
 mod keys;
+mod live_rows;
 mod manifest;
 mod merge;
 mod nodes;

@@ -13,6 +13,7 @@ use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::FilterBuilder;
 use unum_catalog::KnownSchema;
 use unum_catalog::history::BLOCK_SAMPLES;
+use unum_catalog::producers::mark_position;
 use unum_proto::model::{Column, DataType, NodeKey};
 
 use crate::chunk::{SAMPLE_CHUNK_BYTES_MAX, SEALED_CHUNK_BYTES_MAX};
@@ -44,7 +45,7 @@ pub(crate) struct Slice {
 pub(crate) struct SpanReader {
     pub(crate) schema: Arc<KnownSchema>,
     pub(crate) samples: Arc<[u64]>,
-    /// The requested columns that the schema has.
+    /// The requested columns that the schema has, and its column of marks.
     pub(crate) columns: Vec<Column>,
     /// The selected nodes that have not been read, in descending order.
     nodes: Vec<NodeKey>,
@@ -97,7 +98,10 @@ impl SpanReader {
         let indexes = span.sources.iter().map(|source| store.index(&source.file, source.position));
         let indexes = indexes.collect::<Result<Vec<_>>>()?;
         let schema = Arc::clone(&indexes[0].schema);
-        let is_requested = |column: &&Column| columns.is_none_or(|all| all.iter().any(|c| c == column.name.as_str()));
+        let marks = mark_position(&schema.columns).map(|position| &schema.columns[position]);
+        let is_requested = |column: &&Column| {
+            marks == Some(column) || columns.is_none_or(|all| all.iter().any(|c| c == column.name.as_str()))
+        };
         let columns: Vec<Column> = schema.columns.iter().filter(is_requested).cloned().collect();
         let layout = span.layout();
         let fields = layout.row_fields(&columns);
@@ -149,7 +153,7 @@ impl SpanReader {
         Ok(None)
     }
 
-    fn readings(&mut self, node: &NodeKey) -> Result<Vec<Reading>> {
+    pub(crate) fn readings(&mut self, node: &NodeKey) -> Result<Vec<Reading>> {
         let mut readings: Vec<Reading> = Vec::new();
         for part in &mut self.parts {
             let section = part.source.section();

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use unum_catalog::{KnownSchema, Piece, Provenance, Record, RecordKey, Snapshot};
+use unum_catalog::producers::without_mark;
+use unum_catalog::{Piece, Provenance, Record, RecordKey, Snapshot};
 use unum_proto::model::{NodeKey, PackedRowsBuilder, TableName};
 
 use crate::columns::{Reading, value};
@@ -46,10 +47,10 @@ impl Store {
             let table = span.table().name.clone();
             let mut reader = SpanReader::open(self, span, None, nodes, memory)?;
             if table != nodes_table {
-                records.push((RecordKey::Schema(table.clone()), Record::Schema(KnownSchema::clone(&reader.schema))));
+                records.push((RecordKey::Schema(table.clone()), Record::Schema(without_mark(&reader.schema))));
             }
-            while let Some((node, readings)) = reader.next_node()? {
-                let rows = NodeRows::read(&mut reader, &node, &readings, |row_bytes| {
+            while let Some((node, mut readings)) = reader.next_live_node()? {
+                let rows = NodeRows::read(&mut reader, &node, &mut readings, |row_bytes| {
                     bytes += row_bytes;
                     if bytes > bytes_max {
                         return Err(Error::TooLarge { table: table.clone(), limit: bytes_max });
@@ -81,11 +82,11 @@ impl NodeRows {
     fn read(
         reader: &mut SpanReader,
         node: &NodeKey,
-        readings: &[Reading],
+        readings: &mut [Reading],
         mut charge: impl FnMut(usize) -> Result<()>,
     ) -> Result<Self> {
         let mut rows = Self::default();
-        reader.versions(node, readings, |slice| {
+        reader.live_versions(node, readings, |slice| {
             for (at, version) in slice.versions.iter().enumerate() {
                 let push = version.came.map(|came| (came.revision, came.received_at_us, came.collected_at_us));
                 let builder = push.map_or(&mut rows.snapshot, |push| rows.pushes.entry(push).or_default());

@@ -5,11 +5,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
+use unum_catalog::producers::MARK_COLUMN;
 use unum_catalog::{KnownSchema, columnar};
 use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
 
 use crate::columns::{self, Reading, Version};
-use crate::merge::{NodeFilter, SpanReader};
+use crate::merge::{NodeFilter, Slice, SpanReader};
 use crate::units::Span;
 use crate::{Budget, Error, Reservation, Result, SampleRef, Store};
 
@@ -26,7 +27,7 @@ pub struct ScanRequest {
     /// The samples to read, in ascending ID order. The list can skip IDs and span blocks. Each sample must contain the
     /// table.
     pub samples: Vec<SampleRef>,
-    /// The names of the columns to read.
+    /// The names of the columns to read. With [`MARK_COLUMN`], the rows of ended processes are read too.
     pub columns: Vec<String>,
     /// The nodes to read.
     pub nodes: NodeFilter,
@@ -50,6 +51,10 @@ impl ScanRequest {
             node_bytes_max: NODE_BYTES_DEFAULT,
             budget: None,
         }
+    }
+
+    fn reads_marks(&self) -> bool {
+        self.columns.iter().any(|column| column == MARK_COLUMN)
     }
 }
 
@@ -132,10 +137,11 @@ impl Store {
 impl Scan {
     fn read_next(&mut self) -> Result<Option<NodeHistory>> {
         loop {
-            if let Some(reader) = &mut self.reader
-                && let Some((node, readings)) = reader.next_node()?
-            {
-                return read_node(reader, &self.request, node, readings).map(Some);
+            if let Some(reader) = &mut self.reader {
+                let next = if self.request.reads_marks() { reader.next_node()? } else { reader.next_live_node()? };
+                if let Some((node, readings)) = next {
+                    return read_node(reader, &self.request, node, readings).map(Some);
+                }
             }
             self.reader = None;
             let Some(span) = self.spans.next() else { return Ok(None) };
@@ -162,23 +168,28 @@ fn read_node(
     reader: &mut SpanReader,
     request: &ScanRequest,
     node: NodeKey,
-    readings: Vec<Reading>,
+    mut readings: Vec<Reading>,
 ) -> Result<NodeHistory> {
     let limit = request.node_bytes_max.min(NODE_BYTES_MAX);
     let (mut versions, mut slices, mut bytes) = (Vec::new(), Vec::new(), 0);
     let mut memory = Reservation::new(request.budget.clone());
-    if request.with_rows {
-        reader.versions(&node, &readings, |slice| {
-            bytes += columns::memory_bytes(&slice.columns) + size_of_val(slice.versions.as_slice());
-            if bytes > limit {
-                return Err(Error::TooLarge { table: request.table.clone(), limit });
-            }
-            // Concatenation copies the slices.
-            memory.resize(2 * bytes)?;
-            versions.extend(slice.versions);
-            slices.push(slice.columns);
-            Ok(())
-        })?;
+    let add = |slice: Slice| {
+        bytes += columns::memory_bytes(&slice.columns) + size_of_val(slice.versions.as_slice());
+        if bytes > limit {
+            return Err(Error::TooLarge { table: request.table.clone(), limit });
+        }
+        // Concatenation copies the slices.
+        memory.resize(2 * bytes)?;
+        versions.extend(slice.versions);
+        slices.push(slice.columns);
+        Ok(())
+    };
+    if request.with_rows && request.reads_marks() {
+        reader.versions(&node, &readings, add)?;
+    } else if request.with_rows {
+        reader.live_versions(&node, &mut readings, add)?;
+    } else if reader.has_marks() {
+        reader.live_versions(&node, &mut readings, |_| Ok(()))?;
     }
     let stored = match slices.is_empty() {
         true => reader.columns.iter().map(|column| columnar::build(column.data_type, std::iter::empty())).collect(),

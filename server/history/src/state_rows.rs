@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
-use unum_catalog::{Provenance, Snapshot, State, StoredRows, Table, columnar};
+use unum_catalog::producers::mark_position;
+use unum_catalog::{NodeStatus, Provenance, Snapshot, State, StoredRows, Table, columnar};
 use unum_proto::model::{NodeKey, ValueRef};
 
 use crate::columns::{Reading, StateRow, Version};
@@ -18,22 +19,27 @@ pub(crate) struct NodeRows<'a, I> {
     pub(crate) rows: I,
 }
 
-/// Each node's rows of a table, in ascending node order.
+/// Each node's rows of a table, in ascending node order. A node with only the rows of ended processes counts as removed.
 pub(crate) fn node_rows<'a>(
     state: &'a State,
     table: &'a Table,
     sample: u64,
 ) -> impl Iterator<Item = Result<NodeRows<'a, impl Iterator<Item = StateRow<'a>>>>> {
     let name = &table.schema.name;
+    let has_marks = mark_position(&table.schema.columns).is_some();
     table.snapshots.iter().map(move |(key, snapshot)| {
-        let absent = || Error::Invalid(format!("cannot sample node {key}: it is not in the catalog"));
-        let node = state.nodes.get(key).ok_or_else(absent)?;
-        let mut came = snapshot.came();
-        if let Some(repeated) = node.repeated.iter().find(|repeated| repeated.table == *name) {
-            (came.collected_at_us, came.received_at_us) = (repeated.collected_at_us, repeated.received_at_us);
-        }
         let count = table.packed_runs(key, snapshot).map(|run| run.rows.len() as u64).sum();
-        let reading = Reading { sample, status: node.status_of(Some(name.as_str())), came, rows: count };
+        let mut reading = Reading { sample, status: NodeStatus::Removed, came: snapshot.came(), rows: count };
+        let has_left = has_marks && state.tables.get(name).is_none_or(|live| !live.snapshots.contains_key(key));
+        if !has_left {
+            let absent = || Error::Invalid(format!("cannot sample node {key}: it is not in the catalog"));
+            let node = state.nodes.get(key).ok_or_else(absent)?;
+            reading.status = node.status_of(Some(name.as_str()));
+            if let Some(repeated) = node.repeated.iter().find(|repeated| repeated.table == *name) {
+                reading.came.collected_at_us = repeated.collected_at_us;
+                reading.came.received_at_us = repeated.received_at_us;
+            }
+        }
         let record_hash = (!is_segmented(snapshot)).then(|| snapshot.part().hash);
         Ok(NodeRows { key, reading, record_hash, rows: rows_of(table, key) })
     })

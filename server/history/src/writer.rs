@@ -3,6 +3,7 @@
 //! Any delta between two states can be read on top of any file of the first, so the files of different replicas can be
 //! mixed.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use unum_catalog::State;
@@ -60,8 +61,10 @@ impl Writer {
         let (mut names, mut stored) = (BTreeSet::from([AUDIT_TABLE]), Vec::new());
         for (name, since) in tables.iter().filter(|(name, _)| names.insert(name.as_str())) {
             let absent = || Error::Invalid(format!("cannot sample table {name}: it is not in the catalog"));
-            stored.push((&**state.tables.get(name).ok_or_else(absent)?, *since));
+            let table = &**state.tables.get(name).ok_or_else(absent)?;
+            stored.push((state.table_with_marks(table, sample.id).map_or(Cow::Borrowed(table), Cow::Owned), *since));
         }
+        let stored = Vec::from_iter(stored.iter().map(|(table, since)| (table.as_ref(), *since)));
         let mut file = self.store.create_file()?;
         let sections;
         match layout {

@@ -226,7 +226,9 @@ impl Engine {
                 (Kind::CreateView(view_changes::create(&self.planner, new, view, memory).await?), Vec::new())
             }
             ViewChange::Drop(drop) => (Kind::DropViews(drop.clone()), view_changes::check_drop(drop, &view)?),
-            ViewChange::Collector(_) => return Err(Error::Invalid("a collector requires a cluster".into())),
+            ViewChange::Collector(_) | ViewChange::TableOptions(_) => {
+                return Err(Error::Invalid("the statement requires a cluster".into()));
+            }
         })
     }
 

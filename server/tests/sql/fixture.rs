@@ -140,11 +140,15 @@ impl Fixture {
         let own = "unum/unum_1";
         let request = Request { sql, parameters: &[], session: &self.session, own, user: "root", query_id: 7.into() };
         let prepared = self.engine.prepare(&request).unwrap_or_else(|e| panic!("{sql}: {e}"));
-        let Action::Command(SqlCommand::Change { change, .. }) = prepared.action else {
-            panic!("{sql} is not a catalog change")
-        };
         let (mut state, at) = (State::clone(&self.state), self.state.revision + 1);
-        let change = Command::Change { at_us: 0, change_key: at.to_string(), change };
+        let change_key = at.to_string();
+        let change = match prepared.action {
+            Action::Command(SqlCommand::Change { change, .. }) => Command::Change { at_us: 0, change_key, change },
+            Action::Command(SqlCommand::View(unum_sql::ViewChange::TableOptions(options))) => {
+                Command::StoredChange { at_us: 0, change_key, change: options.change }
+            }
+            _ => panic!("{sql} is not a catalog change"),
+        };
         let outcome = state.apply(at, change).outcome;
         assert!(matches!(outcome, Outcome::Changed(Ok(_))), "{sql}: {outcome:?}");
         self.state = Arc::new(state);

@@ -12,6 +12,7 @@ mod cells;
 pub mod config;
 mod convert;
 mod data_type;
+mod declaration;
 mod delta;
 mod diagnostic;
 mod host_name;
@@ -44,6 +45,7 @@ pub use config::{
     MASK, ReportDetails,
 };
 pub use data_type::DataType;
+pub use declaration::{DECLARATIONS_TABLE, TableDeclaration};
 // For the catalog; not a stable API.
 #[doc(hidden)]
 pub use delta::operations as delta_operations;

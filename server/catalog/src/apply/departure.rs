@@ -1,6 +1,6 @@
 //! Node departure: marking nodes as down, removing them and garbage-collecting their records.
 
-use unum_proto::model::{NodeDescription, NodeKey};
+use unum_proto::model::{NodeDescription, NodeKey, TableName};
 use unum_proto::stored::NodeEpoch;
 
 use super::Transition;
@@ -69,16 +69,9 @@ impl Transition<'_> {
             None => return Err(format!("unknown node {key}; see SELECT * FROM nodes")),
         };
         for name in self.state.tables_of(key) {
-            if self.state.is_audit_log(key, &name) {
-                continue;
+            if !self.state.is_audit_log(key, &name) {
+                self.remove_rows(key, &name);
             }
-            self.put_omitted_columns(key, &name, Vec::new());
-            let pieces = self.take_pieces(key, &name);
-            pieces.iter().for_each(|pieces| self.forget_pieces(pieces));
-            let table = self.table_mut(&name);
-            let removed = table.snapshots.remove(key);
-            table.columnar.removed(key, &table.pieces);
-            self.state.replaced(removed.map(|snapshot| snapshot.part()), None);
         }
         self.abandon_all(|node, _| node == key);
         self.invalidate_columns(key);
@@ -87,6 +80,18 @@ impl Transition<'_> {
         let repeated = Vec::new();
         self.put_node(Node { status: NodeStatus::Removed, status_since_us: self.at_us, repeated, ..node });
         Ok(())
+    }
+
+    /// Removes a node from a table that exists.
+    pub(crate) fn remove_rows(&mut self, node: &NodeKey, name: &TableName) {
+        self.end_producer(node, name);
+        self.put_omitted_columns(node, name, Vec::new());
+        let pieces = self.take_pieces(node, name);
+        pieces.iter().for_each(|pieces| self.forget_pieces(pieces));
+        let table = self.table_mut(name);
+        let removed = table.snapshots.remove(node);
+        table.columnar.removed(node, &table.pieces);
+        self.state.replaced(removed.map(|snapshot| snapshot.part()), None);
     }
 
     /// Removes a node for its publisher, unless a successor has a later epoch. Returns whether it is removed.

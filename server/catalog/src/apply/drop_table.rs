@@ -28,7 +28,12 @@ impl Transition<'_> {
     pub(crate) fn remove_table(&mut self, name: &TableName) -> bool {
         let Some(table) = self.state.tables.remove(name) else { return false };
         self.put_unused(name, Unused::default());
-        table.snapshots.keys().for_each(|node| self.put_omitted_columns(node, name, Vec::new()));
+        for node in table.snapshots.keys() {
+            self.put_omitted_columns(node, name, Vec::new());
+            self.put_producer(node, name, None);
+        }
+        self.forget_ended_rows(name);
+        self.forget_unused_table_keys(name);
         table.snapshots.values().for_each(|snapshot| self.state.replaced(Some(snapshot.part()), None));
         table.pieces.values().for_each(|pieces| self.forget_pieces(pieces));
         self.abandon_all(|_, table| table == name);

@@ -67,6 +67,10 @@ impl Transition<'_> {
         let visible = taken.iter().map(|(table, _)| table).filter(|table| table.placement.is_visible());
         let visible = visible.map(|table| &table.schema.name).chain(patched.iter().map(|(name, _)| name));
         let updated = visible.clone().chain(push.unchanged.iter().map(|unchanged| &unchanged.table));
+        let is_appended = |name: &TableName| {
+            taken.iter().any(|(table, _)| table.schema.name == *name && table.placement.added.is_some())
+        };
+        let produced = self.state.produced_tables(updated.clone(), is_appended);
         let mut node = Node {
             description: push.node,
             status: NodeStatus::Up,
@@ -99,6 +103,7 @@ impl Transition<'_> {
         self.put_node(node);
         let new = taken.iter().filter(|(table, _)| !self.state.tables.contains_key(&table.schema.name)).count();
         self.make_room_for_tables(new, &names);
+        self.keep_rows_of_earlier_epochs(&key, push.epoch, &produced);
         let applied = if planted(Bug::HalfPush) && push.sequence % 5 == 0 { 1 } else { usize::MAX };
         for (snapshot, grown) in taken.into_iter().take(applied) {
             self.put_snapshot(&key, snapshot, grown);
@@ -107,6 +112,7 @@ impl Transition<'_> {
             self.replace_rows(&key, &name, placed);
         }
         push.unchanged.iter().for_each(|unchanged| self.repeat_rows(&key, &unchanged.table));
+        self.update_producers(&key, push.epoch, &produced);
         if let Some((epoch, started_at_us)) = predecessor
             && self.state.process_started_at_us(&key).is_some_and(|at_us| at_us != started_at_us)
         {
@@ -131,6 +137,7 @@ impl Transition<'_> {
         let name = pushed.schema.name.clone();
         let schema_before = self.state.tables.get(&name).map(|table| table.schema.part());
         if schema_before.is_none() {
+            self.forget_table_keys(&name);
             let schema = KnownSchema::new(TableSchema::clone(&pushed.schema));
             self.state.tables.insert(name.clone(), Arc::new(Table::new(Hashed::schema(schema))));
         }
@@ -272,6 +279,9 @@ impl State {
         let name = &pushed.schema.name;
         if self.conflicts_with_collector(node, &pushed.schema) {
             return Err(refusal(name, RefusalCode::CollectorConflict, &[]));
+        }
+        if self.is_reserved_against(node, name) {
+            return Err(refusal(name, RefusalCode::TableReserved, &[]));
         }
         if let Some(why) = self.misplaced(node, epoch, pushed) {
             return Err(why);

@@ -133,7 +133,7 @@ impl Transition<'_> {
     }
 
     /// Discards all unfinished uploads that match `is_meant`.
-    pub(super) fn abandon_all(&mut self, is_meant: impl Fn(&NodeKey, &TableName) -> bool) {
+    pub(crate) fn abandon_all(&mut self, is_meant: impl Fn(&NodeKey, &TableName) -> bool) {
         let unfinished = self.state.unfinished.keys().filter(|(node, table)| is_meant(node, table));
         for (node, table) in unfinished.cloned().collect::<Vec<_>>() {
             self.abandon(&node, &table);

@@ -374,6 +374,9 @@ impl Command {
             Self::StoredChange { change: ChangeKind::Prune(_) | ChangeKind::RemoveAbandoned(_), .. } => {
                 current.require(FeatureLevel::V5, "this garbage collection")
             }
+            Self::StoredChange { change: ChangeKind::SetTableKeys(_) | ChangeKind::ReserveTable(_), .. } => {
+                current.require(FeatureLevel::V5, crate::table_options::FEATURE)
+            }
             Self::DetailedReports { details, .. } => {
                 current.require(crate::config::level_of_reports(details), "detailed configuration reports")
             }

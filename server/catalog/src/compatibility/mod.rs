@@ -20,6 +20,7 @@ mod rules;
 mod service_model;
 mod services;
 mod statements;
+mod table_options;
 mod transactions;
 
 use std::path::Path;
@@ -86,6 +87,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         deploys::WORKLOADS,
         services::WORKLOADS,
         service_model::WORKLOADS,
+        table_options::WORKLOADS,
     ]
     .concat()
 }
@@ -135,6 +137,7 @@ fn logs_of_earlier_releases_that_hit_size_limits_replay_to_their_recorded_state_
         statements::LARGE_WORKLOADS,
         collectors::LARGE_WORKLOADS,
         deploys::LARGE_WORKLOADS,
+        table_options::LARGE_WORKLOADS,
     ];
     for (path, log) in released("log-limits", || record(&workloads.concat())) {
         replay(&path, &log);

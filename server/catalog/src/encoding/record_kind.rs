@@ -28,3 +28,6 @@ pub(crate) const TYPE_VALUE: u8 = b'T';
 pub(crate) const DECLARATIONS: u8 = b'D';
 pub(crate) const OMITTED_COLUMNS: u8 = b'O';
 pub(crate) const FENCES: u8 = b'F';
+pub(crate) const TABLE_OPTIONS: u8 = b'K';
+pub(crate) const PRODUCER: u8 = b'P';
+pub(crate) const ENDED_ROWS: u8 = b'E';

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::record::{decode_message, encode_message};
-use super::record_kind::{DECLARATIONS, FENCES, OMITTED_COLUMNS, TYPE_VALUE};
+use super::record_kind::{DECLARATIONS, ENDED_ROWS, FENCES, OMITTED_COLUMNS, PRODUCER, TABLE_OPTIONS, TYPE_VALUE};
 use super::state_hash::Part;
 use crate::{Hashed, Record, State};
 
@@ -71,6 +71,9 @@ impl State {
             .chain(self.declarations.encoded())
             .chain(self.omitted_columns.encoded())
             .chain(self.fences.records.encoded())
+            .chain(self.table_options.encoded())
+            .chain(self.producers.encoded())
+            .chain(self.ended.records.encoded())
     }
 
     /// Rebuilds a state from the output of [`State::encoded_records`].
@@ -110,6 +113,18 @@ impl State {
             [FENCES, b'/', name @ ..] => {
                 let (key, record) = self.fences.records.decode_new(name, bytes)?;
                 self.fences.insert(&mut self.whole, key, record);
+            }
+            [TABLE_OPTIONS, b'/', name @ ..] => {
+                let (key, record) = self.table_options.decode_new(name, bytes)?;
+                self.table_options.put(&mut self.whole, key, Some(record));
+            }
+            [PRODUCER, b'/', name @ ..] => {
+                let (key, record) = self.producers.decode_new(name, bytes)?;
+                self.producers.put(&mut self.whole, key, Some(record));
+            }
+            [ENDED_ROWS, b'/', name @ ..] => {
+                let (key, record) = self.ended.records.decode_new(name, bytes)?;
+                self.ended.put(&mut self.whole, key, Some(record));
             }
             _ => return Err("unknown record kind".into()),
         }

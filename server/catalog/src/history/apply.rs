@@ -107,6 +107,7 @@ impl Transition<'_> {
         };
         self.put_history(HistoryKey::Sample(id), Some(HistoryRecord::Sample(sample)));
         self.record_schemas(id, &policy);
+        self.forget_sampled_ended_rows(id);
         self.expire_by_policy();
     }
 
@@ -162,6 +163,7 @@ impl Transition<'_> {
                     self.put_history(HistoryKey::Schema(table.clone(), version.first_sample), None);
                 }
             }
+            self.forget_unused_table_keys(table);
         }
         for (table, _) in history.purges().filter(|(_, through)| is_expired(0..=*through)) {
             self.put_history(HistoryKey::Purge(table.clone()), None);
@@ -212,6 +214,8 @@ impl Transition<'_> {
         for version in versions {
             self.put_history(HistoryKey::Schema(table.clone(), version.first_sample), None);
         }
+        self.forget_ended_rows(&table);
+        self.forget_unused_table_keys(&table);
         if is_sampled {
             self.put_history(HistoryKey::Purge(table), Some(HistoryRecord::Purge(history.latest_id())));
         }

@@ -50,7 +50,7 @@ impl State {
     /// The size that counts toward the catalog's quota.
     pub fn charged_bytes(&self) -> u64 {
         match self.level() >= FeatureLevel::V5 {
-            true => self.bytes() - self.change_bytes() - self.tombstone_bytes(),
+            true => self.bytes() - self.change_bytes() - self.tombstone_bytes() - self.ended.bytes(),
             false => self.bytes(),
         }
     }

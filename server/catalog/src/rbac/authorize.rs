@@ -12,7 +12,7 @@ use super::privilege::{Privilege, Scope};
 use super::rights::{ActiveRoles, Denied, Rights};
 use crate::change::CatalogChange;
 use crate::config::{Assignment, ConfigIntent, Setting, rollout};
-use crate::{Command, State, history, kills, rules, views};
+use crate::{Command, State, history, kills, rules, table_options, views};
 
 impl State {
     /// Authorizes `command` for `user` in the current state. The error names the missing privilege.
@@ -46,6 +46,9 @@ impl State {
             }
             Command::StoredChange { change: Kind::DropCollector(drop), .. } => {
                 self.permit_collector(&rights, &drop.name, None)
+            }
+            Command::StoredChange { change: Kind::SetTableKeys(_) | Kind::ReserveTable(_), .. } => {
+                table_options::permit(&rights)
             }
             Command::StoredChange { change: Kind::Kill(_), .. } => kills::permit(&rights),
             Command::StoredChange { change: Kind::History(_), .. } => history::permit(&rights),

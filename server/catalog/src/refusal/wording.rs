@@ -51,6 +51,9 @@ fn templates(code: RefusalCode) -> Templates {
         RefusalCode::CollectorConflict => {
             ["table {table} accepts only the current results of the collector with that name"; 2]
         }
+        RefusalCode::TableReserved => {
+            ["table {table} is reserved for other node types; push under another table name"; 2]
+        }
         RefusalCode::UploadAbandoned => [
             "{a} parts of it came and the rest did not: push it again",
             "the upload timed out after {a} parts; push the table again",

@@ -1,5 +1,6 @@
 //! Which columns of a table are cumulative counters, and how their source behaves.
 
+use unum_catalog::table_options::TableKeys;
 use unum_history::key_of;
 
 use super::visible_columns::Columns;
@@ -44,6 +45,8 @@ pub(super) struct Counters {
     /// Whether the counters restart with the database server.
     pub(super) is_from_server: bool,
     pub(super) statements: Option<Statements>,
+    /// If programs declare the counters, the column with each row's process.
+    pub(super) marks: Option<usize>,
 }
 
 /// The columns of `status` and `metrics` that classify a row.
@@ -179,12 +182,12 @@ impl Counters {
             can_shrink: is_sampled || table == "table_activity",
             is_from_server: !is_sampled && table != "metrics",
             statements,
+            marks: None,
         })
     }
 
-    /// Builds the definition from the key and counter columns that the user listed.
-    pub(super) fn named(columns: &Columns, key: &str, counters: &str) -> Result<Self, Error> {
-        let (key, counters) = (columns.list(key)?, columns.list(counters)?);
+    /// Builds the definition from the key and counter columns that a query or the table's options list.
+    pub(super) fn named(columns: &Columns, key: Vec<usize>, counters: Vec<usize>) -> Result<Self, Error> {
         if counters.is_empty() {
             return Err(Error::Invalid("specify at least one counter column".into()));
         }
@@ -200,6 +203,15 @@ impl Counters {
         Ok(Self { labels: key.clone(), main: counters.first().copied(), key, counters, ..Self::default() })
     }
 
+    /// Whether these are some of the `declared` counters, with the same key. A column that the table lacks is ignored.
+    pub(super) fn are_among(&self, declared: &TableKeys, columns: &Columns) -> bool {
+        let is_in = |names: &[String], position: &usize| names.contains(&columns.visible[*position].name);
+        let key = columns.existing(&Vec::from_iter(declared.key.iter().map(String::as_str)));
+        key.is_ok_and(|key| key.len() == self.key.len())
+            && self.key.iter().all(|position| is_in(&declared.key, position))
+            && self.counters.iter().all(|position| is_in(&declared.counters, position))
+    }
+
     pub(super) fn labels_of(&self, grain: Grain) -> &[usize] {
         match grain {
             Grain::Key => &self.labels,
@@ -210,8 +222,9 @@ impl Counters {
     /// The columns that are needed to compute increases.
     pub(super) fn inputs(&self) -> impl Iterator<Item = usize> {
         let statements = self.statements.iter().flat_map(|columns| [columns.window_end, columns.last_seen]);
-        let markers =
-            [self.variables.as_ref().map(|columns| columns.kind), self.first_seen].into_iter().chain(statements);
+        let markers = [self.variables.as_ref().map(|columns| columns.kind), self.first_seen, self.marks]
+            .into_iter()
+            .chain(statements);
         self.key.iter().chain(&self.counters).copied().chain(markers.flatten())
     }
 }

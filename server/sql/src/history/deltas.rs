@@ -14,6 +14,7 @@ use unum_proto::model::ValueRef;
 use super::column::{from_integer, hash, integer};
 use super::counters::Counters;
 use super::output::{Event, Events};
+use super::processes::{self, Processes};
 use super::resets::{Cause, Reset};
 use super::timeline::{RowId, Timeline};
 
@@ -98,7 +99,7 @@ fn from_zero(value: ValueRef<'_>) -> ValueRef<'static> {
     }
 }
 
-fn is_positive(value: &ValueRef<'_>) -> bool {
+pub(super) fn is_positive(value: &ValueRef<'_>) -> bool {
     matches!(value, ValueRef::Float64(value) if *value > 0.0) || integer(*value).is_some_and(|value| value > 0)
 }
 
@@ -111,7 +112,9 @@ impl Deltas {
             {
                 return None;
             }
-            let key = rules.key.iter().fold(0, |seed, column| hash(key_value(timeline, rules, *column, row), seed));
+            let process = processes::mark(timeline, rules, row).map_or(0, |mark| mark.since_revision);
+            let key =
+                rules.key.iter().fold(process, |seed, column| hash(key_value(timeline, rules, *column, row), seed));
             let next = numbers.len();
             Some(*numbers.entry(key).or_insert(next))
         };
@@ -143,6 +146,7 @@ impl Deltas {
         (before, after): (&[RowId], &[RowId]),
         events: &mut Events,
     ) {
+        let first_event = events.rows.len();
         let interval = Interval::new(timeline, rules, step, before, &self.resets);
         let slots: Vec<(Slot, Slot)> = self.slots(before).into_iter().zip(self.slots(after)).collect();
         let vanished = slots.iter().filter_map(|slots| match slots {
@@ -183,6 +187,9 @@ impl Deltas {
         }
         if let Some((old, new)) = remainder {
             interval.remainder(old, new, &unknown, &vanished, events);
+        }
+        if rules.marks.is_some() {
+            Processes { timeline, rules, step }.combine(after, events, first_event);
         }
     }
 }
@@ -278,6 +285,9 @@ impl<'a> Interval<'a> {
 
     /// Whether a row that was absent from the previous sample accumulated all of its counts in this interval.
     fn started_from_zero(&self, row: RowId, was_renamed: bool) -> bool {
+        if let Some(mark) = processes::mark(self.timeline, self.rules, row) {
+            return Processes { timeline: self.timeline, rules: self.rules, step: self.step }.started_from_zero(mark);
+        }
         match self.first_seen(row) {
             Some(first_seen) if first_seen > self.new_after_us => true,
             Some(first_seen) => self.complete_at_us.is_some_and(|at| first_seen >= at.saturating_sub(CLOCK_SKEW_US)),
@@ -320,6 +330,9 @@ impl<'a> Interval<'a> {
     }
 
     fn vanished(&self, old: RowId, events: &mut Events) {
+        if processes::mark(self.timeline, self.rules, old).is_some_and(|mark| mark.is_final || mark.has_ended) {
+            return;
+        }
         // A window that had ended by the previous reading was counted in full.
         let window_end =
             self.rules.statements.as_ref().and_then(|columns| timestamp(self.get(columns.window_end, old)));

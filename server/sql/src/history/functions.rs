@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use unum_catalog::history::{History, Sample};
+use unum_catalog::producers::MARK_COLUMN;
 use unum_catalog::rbac::Denied;
+use unum_catalog::table_options::{TableOptions, keys_of};
 use unum_history::key_of;
 use unum_proto::fallback::TABLE_NOT_SAMPLED;
-use unum_proto::model::{Diagnostic, DiagnosticCode, TableName};
+use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::collectors::RUNS;
 use unum_proto::schemas::current::{MEMORY_CONSUMERS, TABLE_DEFINITIONS};
 
@@ -44,16 +46,28 @@ impl Columns {
         Self { table, visible, hidden, denied }
     }
 
-    /// Returns the built-in counters, or those given by `lists` of key and counter columns. A column can be a counter
-    /// even if it once held a non-numeric value.
-    fn counters(&mut self, lists: Option<(String, String)>) -> Result<Counters, Error> {
-        let Some((key, counters)) = lists else {
-            let counters = self.visible.iter_mut().filter(|column| is_counter(self.table.as_str(), &column.name));
-            counters.for_each(Stored::read_as_number);
-            return Counters::built_in(self);
+    /// Returns the counters given by `lists` of key and counter columns, or else the table's own. A column can be a
+    /// counter even if it once held a non-numeric value.
+    fn counters(&mut self, options: Option<&TableOptions>, lists: Option<(String, String)>) -> Result<Counters, Error> {
+        let own = options.and_then(keys_of).filter(|keys| !keys.counters.is_empty());
+        let (key, counters) = match (lists, own) {
+            (Some((key, counters)), _) => (self.list(&key)?, self.list(&counters)?),
+            (None, Some(own)) => {
+                let key = self.existing(&Vec::from_iter(own.key.iter().map(String::as_str)))?;
+                (key, own.counters.iter().filter_map(|name| self.position(name)).collect())
+            }
+            (None, None) => {
+                let counters = self.visible.iter_mut().filter(|column| is_counter(self.table.as_str(), &column.name));
+                counters.for_each(Stored::read_as_number);
+                return Counters::built_in(self);
+            }
         };
-        self.list(&counters)?.into_iter().for_each(|position| self.visible[position].read_as_number());
-        Counters::named(self, &key, &counters)
+        counters.iter().for_each(|position| self.visible[*position].read_as_number());
+        let mut counters = Counters::named(self, key, counters)?;
+        if options.and_then(|options| options.declared.as_ref()).is_some_and(|keys| counters.are_among(keys, self)) {
+            counters.marks = Some(self.visible.len());
+        }
+        Ok(counters)
     }
 }
 
@@ -91,12 +105,14 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
         matches!(function, "totals" | "rates" | "node_totals") && arguments.len() <= 4 && has_counters(table.as_str());
     let samples = select_samples(view, function, &table, (from, to), reads_summaries)?;
     let ids = samples.first().zip(samples.last()).map_or(ALL_IDS, |(first, last)| first.id..=last.id);
+    // A built-in table keeps its own key.
+    let options = view.state.table_options(&table).filter(|_| key_of(table.as_str()).is_none());
     let mut columns = Columns::of(view, table, denied, &ids);
     let lists = |first: usize| (arguments.len() > first).then(|| Ok::<_, Error>((text(first)?, text(first + 1)?)));
     let mut summing = None;
     let (function, origins) = match function {
         "deltas" => {
-            let counters = columns.counters(lists(3).transpose()?)?;
+            let counters = columns.counters(options, lists(3).transpose()?)?;
             deltas(&columns, counters)
         }
         "totals" | "rates" | "node_totals" if lookup::is_nodes(&columns.table) => {
@@ -110,10 +126,10 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
             summing =
                 Some(Arc::new(Summing { grain, buckets: Buckets::new(&samples, step, grain, is_dense)?, is_dense }));
             let counter = if function == "rates" { Origin::Rate } else { Origin::Increase };
-            totals(columns.counters(lists(4).transpose()?)?, grain, counter)
+            totals(columns.counters(options, lists(4).transpose()?)?, grain, counter)
         }
         "diff" if arguments.len() == 4 => diff(&columns, Some(columns.list(&text(3)?)?)),
-        "diff" => diff(&columns, default_key(&columns)),
+        "diff" => diff(&columns, default_key(&columns, options)),
         "changes" => {
             let mut origins = table::with_provenance(&columns.visible, &[Origin::NodeType, Origin::NodeId]);
             origins.extend([Origin::SampleId, Origin::SampledAt, Origin::ChangeType]);
@@ -124,12 +140,18 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
             (Function::Readings, Origin::PROVENANCE.into_iter().chain(more).collect())
         }
     };
+    if matches!(&function, Function::Deltas(counters) if counters.marks.is_some()) {
+        columns.visible.push(Stored::new(MARK_COLUMN, DataType::UInt64, ""));
+    }
     let table = HistoryTable::new(columns.table, columns.visible, function, origins);
     Ok(HistoryTable { samples: Some(samples), summing, ..table })
 }
 
-/// The key of a built-in table. Without access to the whole key, rows can still be compared on the visible columns.
-fn default_key(columns: &Columns) -> Option<Vec<usize>> {
+/// The table's own key. Without access to the whole key, rows can still be compared on the visible columns.
+fn default_key(columns: &Columns, options: Option<&TableOptions>) -> Option<Vec<usize>> {
+    if let Some(keys) = options.and_then(keys_of) {
+        return columns.existing(&Vec::from_iter(keys.key.iter().map(String::as_str))).ok();
+    }
     let name = columns.table.as_str();
     let has_column = |wanted: &str| columns.visible.iter().chain(&columns.hidden).any(|column| column.name == wanted);
     // These names were free in 0.3.0, and a key would change the result's columns for a user's own table.

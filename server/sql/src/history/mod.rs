@@ -16,6 +16,7 @@ pub(crate) mod increases;
 mod lookup;
 mod origin;
 mod output;
+mod processes;
 mod pruning;
 pub(crate) mod request;
 mod resets;

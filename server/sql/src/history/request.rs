@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::physical_expr::PhysicalExpr;
+use unum_catalog::NodeStatus;
 use unum_catalog::history::Sample;
 use unum_history::derived::{DerivedFile, DerivedReader};
 use unum_history::{SampleRef, Store};
@@ -84,6 +85,11 @@ impl Request {
             self.table.stored[column].warn_of_conversion(samples);
         }
     }
+}
+
+/// Whether a node's rows were out of date. A removed node has only the last rows of its processes.
+pub(super) fn is_silent(status: NodeStatus) -> bool {
+    matches!(status, NodeStatus::Stale | NodeStatus::Down)
 }
 
 /// The nodes that were not up in at least one sample. They get a warning, because their unchanged rows could make them

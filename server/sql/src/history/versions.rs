@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use unum_catalog::NodeStatus;
 use unum_catalog::history::Sample;
 use unum_history::{NodeFilter, NodeHistory, Reservation, SampleRef, Scan, ScanRequest, Store};
 use unum_proto::model::{NodeKey, Row, ValueRef};
@@ -17,7 +16,7 @@ use super::lookup::is_nodes;
 use super::origin::Origin;
 use super::output::{Event, Events};
 use super::pruning::Pruning;
-use super::request::{Request, StaleNodes};
+use super::request::{Request, StaleNodes, is_silent};
 use super::resets::Resets;
 use super::table::{Function, HistoryTable};
 use super::timeline::{Carry, ROW_OVERHEAD_BYTES, RowId, Timeline, arrow_failed};
@@ -173,7 +172,7 @@ impl Scanner {
 
     fn warn_unless_up(&mut self, item: &NodeHistory) {
         let is_exempt = matches!(self.request.table.function, Function::Readings) || is_nodes(&self.request.table.name);
-        if !is_exempt && item.readings.iter().any(|reading| reading.status != NodeStatus::Up) {
+        if !is_exempt && item.readings.iter().any(|reading| is_silent(reading.status)) {
             self.stale.warn(&item.node, self.request.table.name.as_str());
         }
     }

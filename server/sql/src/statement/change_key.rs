@@ -19,3 +19,10 @@ pub(super) fn parse(statement: &mut Cursor<'_>) -> Result<String, Error> {
         _ => statement.expected(&format!("a string of 1 to {CHANGE_KEY_CHARS_MAX} characters")),
     }
 }
+
+/// Parses the end of a statement, with its optional `CHANGE KEY`.
+pub(super) fn at_end(statement: &mut Cursor<'_>) -> Result<Option<String>, Error> {
+    let change_key = statement.take("CHANGE").then(|| parse(statement)).transpose()?;
+    statement.end("end of statement or CHANGE KEY 'text'")?;
+    Ok(change_key)
+}

@@ -9,7 +9,7 @@ use unum_catalog::rbac::AccountChange;
 
 use super::configure::Verb;
 use super::show::{self, Show};
-use super::{account, alter_table, collector, drop_node, drop_table, history, reset_config, revoke_certificates, rule};
+use super::{account, collector, drop_node, drop_table, history, reset_config, revoke_certificates, rule};
 use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
@@ -42,6 +42,8 @@ pub(super) enum Grammar {
     Configure(Verb),
     /// Another change to replicated state, with its parser.
     Change(ChangeGrammar),
+    /// `ALTER TABLE`.
+    AlterTable,
     /// A change to users or roles.
     Account(AccountGrammar),
     /// A change to session variables.
@@ -156,7 +158,7 @@ pub static HEADS: &[Head] = &[
     configure(&["CANCEL CHANGE"], "CANCEL CHANGE id", "Cancels a change that is in progress.", Verb::Cancel),
     configure(&["ROLLBACK CHANGE"], "ROLLBACK CHANGE id", "Restores the values that a change replaced.", Verb::Rollback),
     change(&["DROP TABLE"], "DROP TABLE [IF EXISTS] cluster_t [CHANGE KEY 'text']", "Drops a pushed table for all nodes. A later push creates it again.", drop_table::parse),
-    change(&["ALTER TABLE"], "ALTER TABLE cluster_t DROP COLUMN [IF EXISTS] c \\| MODIFY c type [CHANGE KEY 'text']", "Drops a pushed column, or changes its type if every value converts without loss.", alter_table::parse),
+    Head { words: &["ALTER TABLE"], usage: "ALTER TABLE cluster_t DROP COLUMN [IF EXISTS] c \\| MODIFY c type \\| SET KEY (columns) [COUNTERS (columns)] \\| SET KEY DEFAULT \\| RESERVE FOR types \\| UNRESERVE [CHANGE KEY 'text']", about: "Drops a pushed column, or changes its type if every value converts without loss. Also names a table's [key and counters](HISTORY.md#declared-counters), or [reserves it](PUSH.md#reserve-a-table) for some node types.", grammar: Grammar::AlterTable },
     Head { words: &["CREATE VIEW", "CREATE OR REPLACE", "CREATE ALGORITHM", "CREATE DEFINER", "CREATE SQL SECURITY"], usage: "CREATE [OR REPLACE] VIEW v [(columns)] AS SELECT …", about: "Stores a query under a name. See [Views](VIEWS.md).", grammar: Grammar::CreateView },
     Head { words: &["DROP VIEW"], usage: "DROP VIEW [IF EXISTS] v", about: "Drops one or more views.", grammar: Grammar::DropView },
     Head { words: &["CREATE COLLECTOR"], usage: "CREATE [OR REPLACE] COLLECTOR c ON TYPE t \\| ON NODE 'type/id' [DATABASE d] [PRIMARY ONLY] [EVERY '1m'] [TIMEOUT '2s'] AS 'query' [WAIT]", about: "Runs a query on monitored databases, and publishes its results as `cluster_c`. See [Collectors](COLLECTORS.md).", grammar: Grammar::Collector(collector::create) },

@@ -4,7 +4,7 @@
 //! planning.
 
 mod account;
-mod alter_table;
+pub mod alter_table;
 mod change_key;
 pub mod collector;
 mod column_names;
@@ -190,6 +190,11 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
         Some((Head { grammar: Grammar::Change(parse), .. }, words)) => {
             return change(tokens.in_lower_case(), words, |statement| parse(statement, context));
         }
+        Some((Head { grammar: Grammar::AlterTable, .. }, words)) => {
+            let mut statement = Cursor::new(tokens.in_lower_case());
+            statement.skip(words);
+            return alter_table::parse(&mut statement, context).map(Statement::Command);
+        }
         Some((Head { grammar: Grammar::Account(parse), .. }, words)) => {
             // User names are case-sensitive.
             let parse = |statement: &mut Cursor<'_>| parse(statement, context).map(CatalogChange::Account);
@@ -297,9 +302,7 @@ fn change(
     statement.skip(words);
     let change = parse(&mut statement)?;
     let force = matches!(change, CatalogChange::RevokeCertificates { .. }) && statement.take("FORCE");
-    let change_key = statement.take("CHANGE").then(|| change_key::parse(&mut statement)).transpose()?;
-    statement.end("end of statement or CHANGE KEY 'text'")?;
-    Ok(Statement::Command(Command::Change { change, change_key, force }))
+    Ok(Statement::Command(Command::Change { change, change_key: change_key::at_end(&mut statement)?, force }))
 }
 
 /// Classifies a sqlparser AST as a query or a command, or rejects it as unsupported.

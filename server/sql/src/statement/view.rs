@@ -7,6 +7,7 @@ use unum_proto::model::TableName;
 use unum_proto::stored::DropViews;
 
 use super::Select;
+use super::alter_table::OptionsChange;
 use super::collector::CollectorChange;
 use crate::syntax::Tokens;
 use crate::syntax::cursor::Cursor;
@@ -24,6 +25,8 @@ pub enum ViewChange {
     Drop(DropViews),
     /// `CREATE COLLECTOR` or `DROP COLLECTOR`. The released enum `Command` cannot gain a variant.
     Collector(CollectorChange),
+    /// `ALTER TABLE` with a key or a reservation, for the same reason.
+    TableOptions(OptionsChange),
 }
 
 /// A view as `CREATE VIEW` describes it.

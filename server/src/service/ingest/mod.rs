@@ -17,6 +17,7 @@
 //! Pushes that change nothing bypass batching; see `unchanged`.
 
 mod columns;
+mod declarations;
 mod gather;
 mod identity;
 mod linger;
@@ -196,6 +197,7 @@ impl IngestService {
             let state = self.group.state_reader().newest();
             notes.extend(widening::notes(&state, push));
             notes.extend(namesake::notes(&state, push));
+            notes.extend(declarations::note(push));
         }
         let node = push.node.key.clone();
         // Enqueue the deferred push first, or the newer one would make it obsolete.

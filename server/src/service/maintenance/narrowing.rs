@@ -1,7 +1,7 @@
-//! Restores the type of columns that were widened to TEXT by rows that have since expired or been removed.
+//! Restores the type of columns that were widened by rows that have since expired or been removed.
 //!
 //! The leader proposes candidates in a sweep, and the catalog checks them again when it applies the command. A push that
-//! replaces the last string narrows the column by itself.
+//! replaces the last such value narrows the column by itself.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use unum_catalog::columnar::chunks;
 use unum_catalog::{Proposal, SchemaObject, State};
 use unum_common::disk::DiskSpace;
 use unum_common::{clock, ticker};
+use unum_proto::model::DataType;
 use unum_raft::Group;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -18,8 +19,7 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum columns to narrow per command. The remaining columns wait for the next iteration.
 const COLUMNS_PER_COMMAND_MAX: usize = 256;
 
-/// While this replica leads, restores the original types of columns that were widened to text. Runs until the replica
-/// stops.
+/// While this replica leads, restores the original types of widened columns. Runs until the replica stops.
 pub async fn run(group: Group, disk: DiskSpace) {
     loop {
         ticker::next(INTERVAL).await;
@@ -27,7 +27,7 @@ pub async fn run(group: Group, disk: DiskSpace) {
             continue;
         }
         let state = group.state_reader().newest();
-        if state.tables.values().all(|table| table.schema.widened_to_text().next().is_none()) {
+        if state.tables.values().all(|table| state.narrowable_columns(table).next().is_none()) {
             continue;
         }
         let places = match tokio::task::spawn_blocking(move || candidates(&state)).await {
@@ -49,14 +49,15 @@ fn candidates(state: &State) -> Vec<SchemaObject> {
         // Check `nodes_with_strings` first. Its result is cached, which avoids a table scan while the column still
         // holds strings.
         let is_restorable = move |(position, _): &(usize, _)| {
-            chunks::nodes_with_strings(state, table, *position).next().is_none()
+            let is_text = table.schema.columns[*position].data_type == DataType::Text;
+            !(is_text && chunks::nodes_with_strings(state, table, *position).next().is_some())
                 && state.restorable_type(name, *position).is_some()
         };
         let place = |(position, _): (usize, _)| SchemaObject {
             table: name.clone(),
             column: Some(table.schema.columns[position].name.clone()),
         };
-        table.schema.widened_to_text().filter(is_restorable).map(place)
+        state.narrowable_columns(table).filter(is_restorable).map(place)
     });
     of_tables.take(COLUMNS_PER_COMMAND_MAX).collect()
 }

@@ -27,6 +27,7 @@ mod revocation;
 mod rollout;
 mod shared_settings;
 pub(super) mod statement;
+mod table_options;
 mod unaffected;
 
 use std::sync::OnceLock;

@@ -32,6 +32,7 @@ impl QueryTask {
             Command::KillSession(kill) => mutation.kill_session(&kill).await?,
             Command::RecordEvent { event, change_key } => mutation.record_event(event, change_key.as_deref()).await?,
             Command::View(unum_sql::ViewChange::Collector(change)) => mutation.change_collector(change).await?,
+            Command::View(unum_sql::ViewChange::TableOptions(change)) => mutation.change_table_options(&change).await?,
             Command::View(change) => mutation.change_views(&change).await?,
             Command::History(statement) => mutation.change_history(&statement).await?,
             Command::Rule(change) => mutation.change_rules(change).await?,

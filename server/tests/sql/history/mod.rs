@@ -2,6 +2,7 @@
 
 mod as_of;
 mod clause;
+mod declared;
 mod deltas;
 mod grants;
 mod increases;

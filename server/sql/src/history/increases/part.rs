@@ -1,5 +1,6 @@
 //! `Part`: one node's counter increases over consecutive samples, in columnar form.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, BooleanArray, UInt64Array};
@@ -18,7 +19,7 @@ use crate::history::types::{Ids, Stored};
 use crate::history::visible_columns::Columns;
 
 /// The values of the `delta_kind` column. Derived files store indexes into this list, so its order must not change.
-pub(super) const KINDS: [&str; 7] = ["growth", "wrap", "new", "reset", "unknown", "vanished", "other"];
+pub(super) const KINDS: [&str; 8] = ["growth", "wrap", "new", "reset", "unknown", "vanished", "other", "restart"];
 
 /// The table, samples and columns for which counter increases are read or computed.
 #[derive(Debug, Clone)]
@@ -68,6 +69,11 @@ impl Selection {
         inputs.sort_unstable();
         inputs.dedup();
         inputs
+    }
+
+    /// The time between samples, summed over the intervals that end at these positions.
+    pub(super) fn length_us(&self, ends: Range<usize>) -> i64 {
+        self.samples[ends.end - 1].at_us.saturating_sub(self.samples[ends.start - 1].at_us)
     }
 
     pub(super) fn names(&self, columns: &[usize]) -> Vec<String> {
@@ -125,6 +131,11 @@ impl Part {
         let (before, after) = (self.readings[step.checked_sub(1)?]?, self.readings[step]?);
         let elapsed_us = after.collected_at_us.saturating_sub(before.collected_at_us);
         (elapsed_us > 0).then(|| elapsed_us as f64 / 1e6)
+    }
+
+    /// Whether the node had the table at `step` and at the previous sample.
+    pub(super) fn exists_throughout(&self, step: usize) -> bool {
+        self.readings[step - 1..=step].iter().all(|own| own.is_some_and(|own| own.status != NodeStatus::Removed))
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use unum_catalog::NodeStatus;
 use unum_catalog::history::Sample;
 use unum_history::derived::{DerivedFile, DerivedWriter};
 use unum_history::{Reservation, Store};
@@ -23,7 +22,7 @@ use crate::history::files;
 use crate::history::functions::is_stored;
 use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
-use crate::history::request::{Request, StaleNodes};
+use crate::history::request::{Request, StaleNodes, is_silent};
 use crate::history::samples::time;
 use crate::history::table::Function;
 use crate::history::timeline::arrow_failed;
@@ -211,7 +210,7 @@ impl Scanner {
 
     fn consume(&mut self, part: Option<Part>) -> Result<(), Error> {
         if let Some(part) = &part
-            && part.readings.iter().flatten().any(|reading| reading.status != NodeStatus::Up)
+            && part.readings.iter().flatten().any(|reading| is_silent(reading.status))
         {
             self.stale.warn(&part.node, self.request.table.name.as_str());
         }

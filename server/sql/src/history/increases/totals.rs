@@ -58,6 +58,8 @@ struct NodeState {
     /// the node's data, and `sums` holds the per-series sums.
     bucket: usize,
     covered_s: Option<f64>,
+    /// The length of the bucket's intervals at both ends of which the node existed.
+    existed_us: i64,
     sums: Sums,
     /// The number of series in the current bucket that were already emitted as result rows.
     returned: usize,
@@ -68,6 +70,7 @@ struct NodeState {
 struct Share {
     bucket: usize,
     covered_s: Option<f64>,
+    existed_us: i64,
     /// Pairs of record index and series index.
     pairs: Vec<(usize, usize)>,
     /// A bitmask of the samples that fall into this bucket. `present` lists the series that exist in any of them.
@@ -129,7 +132,10 @@ impl Totals {
             }
             share_of_step.push(shares.len() - 1);
             let share = &mut shares[share_of_step[step]];
-            share.covered_s = plus(share.covered_s, part.interval_s(step));
+            if part.exists_throughout(step) {
+                share.covered_s = plus(share.covered_s, part.interval_s(step));
+                share.existed_us += self.selection.length_us(part.offset + step..part.offset + step + 1);
+            }
             share.steps |= 1_u64.unbounded_shl(step as u32);
         }
         let positions = self.add_series(&part, pruning)?;
@@ -199,6 +205,7 @@ impl Totals {
                     return output.rows.len();
                 }
                 state.covered_s = plus(state.covered_s, share.covered_s);
+                state.existed_us += share.existed_us;
                 state.sums.add(selection, part, &share.pairs);
                 share.present.iter().for_each(|series| state.series[*series].latest_bucket = Some(share.bucket));
                 shares.pop_front();
@@ -287,16 +294,24 @@ impl Identity {
 impl NodeState {
     /// Turns the buckets before `end` into rows. Returns false if the output is full before that is done.
     fn close_before(&mut self, end: usize, selection: &Selection, summing: &Summing, output: &mut Output) -> bool {
+        // A declared series ends with its process, and counts as idle for the rest of that bucket.
+        let is_declared = selection.rules.marks.is_some();
         while self.bucket < end {
+            let absent_us = selection.length_us(summing.buckets.0[self.bucket].ends.clone()) - self.existed_us;
+            let covered_s = plus(self.covered_s, (is_declared && absent_us > 0).then_some(absent_us as f64 / 1e6));
             while let Some(Series { identity, first_bucket, latest_bucket }) = self.series.get(self.returned) {
                 if output.rows.len() >= BATCH_ROWS || output.bytes >= BATCH_BYTES {
                     return false;
                 }
                 let summary = self.sums.summaries.get(self.returned).copied().flatten();
-                if summary.is_some() || (summing.is_dense && first_bucket.is_some_and(|first| first <= self.bucket)) {
+                let exists = match is_declared {
+                    true => *latest_bucket == Some(self.bucket),
+                    false => first_bucket.is_some_and(|first| first <= self.bucket),
+                };
+                if summary.is_some() || (summing.is_dense && exists) {
                     output.bytes += identity.row_bytes;
                     output.counters.extend((0..selection.counters.len()).map(|at| self.sums.value(at, self.returned)));
-                    let (identity, bucket, covered_s) = (Arc::clone(identity), self.bucket, self.covered_s);
+                    let (identity, bucket) = (Arc::clone(identity), self.bucket);
                     let is_observed = selection.rules.drops_idle_rows || *latest_bucket == Some(bucket);
                     let has_data = is_observed && covered_s.is_some();
                     output.rows.push(Row { identity, bucket, covered_s, summary, has_data });
@@ -305,8 +320,9 @@ impl NodeState {
             }
             self.sums.clear();
             let first = || self.series.iter().filter_map(|series| series.first_bucket).min().unwrap_or(end);
-            let next = if summing.is_dense { first().clamp(self.bucket + 1, end) } else { end };
+            let next = if summing.is_dense && !is_declared { first().clamp(self.bucket + 1, end) } else { end };
             (self.bucket, self.covered_s, self.returned) = (next, None, 0);
+            self.existed_us = 0;
         }
         true
     }

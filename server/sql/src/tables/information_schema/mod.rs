@@ -38,6 +38,7 @@ pub mod session_status;
 pub mod session_variables;
 pub mod session_warnings;
 mod statement_help;
+mod table_options;
 pub mod tables;
 pub mod tidb_index_usage;
 pub mod tidb_servers_info;
@@ -79,6 +80,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::small(&history::TABLES),
     Entry::small(&history::USAGE),
     Entry::streamed(&services::TABLE, services::rows),
+    Entry::streamed(&table_options::TABLE, table_options::rows),
     Entry::streamed(&cluster_info::TABLE, cluster_info::rows),
     Entry::pushed(&cluster_config::TABLE),
     Entry::pushed(&cluster_hardware::TABLE),

@@ -1,0 +1,120 @@
+//! The processes behind declared counters, from feature level 5 on. Part of the data format.
+//!
+//! A sample sees only the rows of that moment. To count across restarts, it must also know which process produced each
+//! row, and what the processes that ended since the previous sample had counted.
+//!
+//! - This module follows each node's *producer* of a table through its pushes.
+//! - `ended` keeps the last rows of a producer until the next sample.
+//! - `sampled` adds both to a table for the history files.
+
+mod ended;
+mod sampled;
+
+use unum_proto::model::{DECLARATIONS_TABLE, FeatureLevel, NodeKey, TableDeclaration, TableName};
+use unum_proto::stored::{Producer, TableKeys};
+
+pub(crate) use self::ended::Ended;
+pub use self::sampled::{MARK_COLUMN, Mark, mark_position, without_mark};
+use crate::apply::Transition;
+use crate::{State, pushed_rows};
+
+/// A table that a push updates or confirms.
+pub(crate) struct Produced {
+    name: TableName,
+    /// An append-only table has no producer, because its rows come from many pushes.
+    is_appended: bool,
+}
+
+impl State {
+    fn producer(&self, node: &NodeKey, table: &TableName) -> Option<&Producer> {
+        self.producers.get(&(node.clone(), table.clone())).map(|record| record.value())
+    }
+
+    /// The tables of a push, or none if it cannot concern a producer.
+    pub(crate) fn produced_tables<'a>(
+        &self,
+        updated: impl Iterator<Item = &'a TableName> + Clone,
+        is_appended: impl Fn(&TableName) -> bool,
+    ) -> Vec<Produced> {
+        let declares = || updated.clone().any(|name| name.as_str() == DECLARATIONS_TABLE);
+        if self.level() < FeatureLevel::V5 || (self.producers.is_empty() && !declares()) {
+            return Vec::new();
+        }
+        updated.map(|name| Produced { name: name.clone(), is_appended: is_appended(name) }).collect()
+    }
+
+    /// A node's valid declarations. The replica that receives an invalid one warns its publisher.
+    fn declarations_of(&self, node: &NodeKey) -> Vec<TableDeclaration> {
+        let Some(table) = pushed_rows::table(self, DECLARATIONS_TABLE) else { return Vec::new() };
+        let rows = table.node_rows(node).take(crate::state::TABLES_PER_NODE_MAX);
+        rows.filter_map(|row| TableDeclaration::from_row(&table.schema, |at| row.value(at))?.ok()).collect()
+    }
+}
+
+impl Transition<'_> {
+    /// Call this before a push replaces rows. A new epoch usually belongs to a new process.
+    pub(crate) fn keep_rows_of_earlier_epochs(&mut self, node: &NodeKey, epoch: u64, tables: &[Produced]) {
+        for Produced { name, .. } in tables {
+            if let Some(producer) = self.state.producer(node, name).filter(|producer| producer.epoch != epoch) {
+                self.keep_ended_rows(node, name, producer.clone());
+            }
+        }
+    }
+
+    /// Call this after a push is stored. Its declarations apply only to its own tables.
+    pub(crate) fn update_producers(&mut self, node: &NodeKey, epoch: u64, tables: &[Produced]) {
+        let declares = tables.iter().any(|table| table.name.as_str() == DECLARATIONS_TABLE);
+        let declarations = if declares { self.state.declarations_of(node) } else { Vec::new() };
+        for Produced { name, is_appended } in tables {
+            let declaration = declarations.iter().find(|declaration| declaration.table == *name);
+            let producer = match is_appended {
+                true => None,
+                false => self.next_producer(node, epoch, name, declaration),
+            };
+            self.put_producer(node, name, producer);
+        }
+    }
+
+    fn next_producer(
+        &mut self,
+        node: &NodeKey,
+        epoch: u64,
+        table: &TableName,
+        declaration: Option<&TableDeclaration>,
+    ) -> Option<Producer> {
+        let is_same =
+            |known: &&Producer| known.epoch == epoch || declaration.is_some_and(|own| own.process == known.process);
+        let known = self.state.producer(node, table).filter(is_same).cloned();
+        let Some(declaration) = declaration else { return known.map(|known| Producer { is_final: false, ..known }) };
+        if let Some(known) = known.as_ref().filter(|known| known.epoch != epoch) {
+            // The process has only registered again.
+            self.discard_ended_rows(node, table, known);
+        }
+        if known.is_none() || self.state.table_options(table).is_none_or(|options| options.declared.is_none()) {
+            let [key, counters] =
+                [&declaration.key, &declaration.counters].map(|all| all.iter().map(ToString::to_string).collect());
+            self.edit_table_options(table, |options| options.declared = Some(TableKeys { key, counters }));
+        }
+        let producer = known.unwrap_or_else(|| Producer {
+            process: declaration.process.clone(),
+            since_revision: self.state.revision,
+            starts_at_zero: declaration.is_first,
+            ..Producer::default()
+        });
+        Some(Producer { epoch, is_partial: declaration.is_partial, is_final: declaration.is_last, ..producer })
+    }
+
+    /// Call this before a node's rows are deleted.
+    pub(crate) fn end_producer(&mut self, node: &NodeKey, table: &TableName) {
+        if let Some(producer) = self.state.producer(node, table).cloned() {
+            self.keep_ended_rows(node, table, producer);
+            self.put_producer(node, table, None);
+        }
+    }
+
+    pub(crate) fn put_producer(&mut self, node: &NodeKey, table: &TableName, producer: Option<Producer>) {
+        if self.state.producer(node, table) != producer.as_ref() {
+            self.state.producers.put(&mut self.state.whole, (node.clone(), table.clone()), producer);
+        }
+    }
+}
