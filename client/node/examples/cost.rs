@@ -5,7 +5,7 @@
 use std::io::stdin;
 use std::time::SystemTime;
 
-use unum_node::{Node, Setting};
+use unum_node::{Node, Setting, TableOptions};
 
 #[derive(Clone, serde::Serialize, serde::Deserialize)]
 struct Session {
@@ -41,7 +41,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         sessions.clone()
     };
     let _node = Node::builder(endpoints.split(','), "bench", "cost")
-        .table("bench_sessions", provider)
+        .table_with("bench_sessions", provider, TableOptions::new().key(["id"]).counters(["requests"]))
         .setting("log.level", Setting::one_of("info", ["debug", "info", "warn"]))
         .start()?;
     stdin().read_line(&mut String::new())?;

@@ -115,7 +115,7 @@ impl NodeBuilder {
         self.try_table_with(name, provider, TableOptions::new())
     }
 
-    /// Like [`NodeBuilder::table`], with declared column types, or for rows that have only `Serialize`.
+    /// Like [`NodeBuilder::table`], with a key, counters or declared column types, or for rows that have only `Serialize`.
     pub fn table_with<R, I>(
         self,
         name: &str,
@@ -254,6 +254,8 @@ impl NodeBuilder {
 mod tests {
     use std::net::TcpListener;
 
+    use unum_sdk::DataType;
+
     use super::*;
 
     #[derive(Serialize, Deserialize)]
@@ -272,6 +274,7 @@ mod tests {
     #[test]
     fn start_reports_each_mistake() {
         let many_tables = (0..63).fold(builder(), |builder, number| with_table(builder, &format!("t{number}")));
+        let with_options = |options| builder().table_with("queues", Vec::<Queue>::new, options);
         let flag = Setting::new(true);
         for (builder, expected) in [
             (Node::builder(Vec::<String>::new(), "web", "web_1"), "no endpoints"),
@@ -281,6 +284,14 @@ mod tests {
             (with_table(builder(), "cluster_queues"), "cluster_queues is the name of a built-in table"),
             (with_table(builder(), "Queues"), "\"Queues\" is not a table name"),
             (with_table(with_table(builder(), "queues"), "queues"), "table queues is registered twice"),
+            (with_options(TableOptions::new().key(["name"])), "the rows of table queues have no field name"),
+            (with_options(TableOptions::new().key(["depth"]).counters(["depth"])), "depth appears twice"),
+            (
+                with_options(TableOptions::new().counters(["depth"]).column("depth", DataType::Text)),
+                "queues.depth is TEXT",
+            ),
+            (with_options(TableOptions::new().partial()), "is partial, but has no counters"),
+            (with_table(with_options(TableOptions::new().key(["depth"])), "table_declarations"), "needs the name"),
             (many_tables, "63 tables; the limit is 62"),
             (builder().setting("log level", Setting::new(true)), "\"log level\" is not a config key"),
             (builder().setting("a", Setting::new(1)).setting("a", Setting::new(2)), "setting a is registered twice"),

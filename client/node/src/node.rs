@@ -47,8 +47,11 @@ impl Node {
 
     /// Stops pushing and releases the lease, or [removes the node](NodeBuilder::remove_on_stop).
     ///
-    /// It blocks for at most the [stop timeout](NodeBuilder::stop_timeout), and usually for one commit. It does not
-    /// wait for a running provider or callback. Later calls, and dropping the node, share that deadline.
+    /// A node with [counters](crate::TableOptions::counters) first reads and pushes its tables once more. Any other does
+    /// not wait for a running provider or callback.
+    ///
+    /// It blocks for at most the [stop timeout](NodeBuilder::stop_timeout), and usually for one or two commits. Later
+    /// calls, and dropping the node, share that deadline.
     pub fn stop(&self) {
         self.shared.stop(self.stop_timeout);
     }

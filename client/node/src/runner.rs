@@ -19,7 +19,7 @@ use unum_sdk::{
 use crate::settings::{Settings, SettingsFile};
 use crate::shared::Shared;
 use crate::status::is_outage;
-use crate::tables::{self, Table};
+use crate::tables::{self, Declarations, Table};
 use crate::{NodeStatus, SettingsOrigin};
 
 const THREAD_NAME: &str = "unum-node";
@@ -40,6 +40,9 @@ const LAST_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The share of the stop timeout in which the lease must be released. The rest is for logging a failure.
 const RELEASE_SHARE: f64 = 0.9;
+
+/// The share of that time for the last push of a node with counters. Half of it is for the providers.
+const LAST_PUSH_SHARE: f64 = 0.7;
 
 /// The average time between discoveries in push intervals, and its bounds. Each costs a replica a call.
 const INTERVALS_PER_DISCOVERY: u32 = 6;
@@ -122,6 +125,7 @@ struct Runner {
     instance_id: String,
     connection: Connection,
     tables: Vec<Table>,
+    declarations: Declarations,
     settings: Settings,
     shared: Arc<Shared>,
 }
@@ -137,7 +141,8 @@ impl Runner {
     fn new(options: Options, tables: Vec<Table>, settings: Settings) -> Result<Self, Error> {
         let instance_id = format!("{:032x}", rand::random::<u128>());
         let connection = Connection::new(&options, &instance_id)?;
-        Ok(Self { options, instance_id, connection, tables, settings, shared: Arc::default() })
+        let declarations = Declarations::of(&tables);
+        Ok(Self { options, instance_id, connection, tables, declarations, settings, shared: Arc::default() })
     }
 
     async fn run(&mut self) {
@@ -156,12 +161,31 @@ impl Runner {
         if shared.status().error.as_ref().is_some_and(is_outage) {
             limit = limit.min(LAST_ATTEMPT_TIMEOUT);
         }
-        let error = match timeout(limit, self.release()).await {
-            Ok(Ok(())) => return,
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {limit:?}"),
-        };
-        tracing::warn!(%node, %error, "stopping without releasing the lease; it ends after the node's TTL");
+        let deadline = Instant::now() + limit;
+        if self.declarations.has_counters() {
+            let limit = limit.mul_f64(LAST_PUSH_SHARE);
+            if let Err(error) =
+                within(limit, self.push_last(tables::provider_timeout(self.options.interval).min(limit / 2))).await
+            {
+                tracing::warn!(%node, %error, "the last push failed, so the counts since the previous one are lost");
+            }
+        }
+        if let Err(error) = within(deadline.saturating_duration_since(Instant::now()), self.release()).await {
+            tracing::warn!(%node, %error, "stopping without releasing the lease; it ends after the node's TTL");
+        }
+    }
+
+    /// Pushes the final counters. Unlike a regular push, it neither loads nor applies settings.
+    async fn push_last(&mut self, provider_timeout: Duration) -> Result<(), Error> {
+        if self.connection.lease != Lease::Held {
+            self.register().await?;
+        }
+        self.declarations.mark_last();
+        let (_, errors) = self.push_tables(provider_timeout).await?;
+        match errors.iter().find(|(table, _)| self.declarations.counts(table)) {
+            Some((table, why)) => Err(Error::Refused(format!("table {table}: {why}"))),
+            None => Ok(()),
+        }
     }
 
     async fn push_forever(&mut self) {
@@ -219,8 +243,20 @@ impl Runner {
         if self.connection.lease != Lease::Held {
             self.join().await?;
         }
-        let (mut snapshots, mut errors) = tables::read_all(&mut self.tables, self.options.interval).await;
+        let pushed = self.push_tables(tables::provider_timeout(self.options.interval)).await?;
+        let Connection { publisher, subscription, .. } = &mut self.connection;
+        self.settings.resume(&self.shared);
+        if self.shared.take_resubscription() || subscription.is_none() {
+            *subscription = self.settings.subscribe(publisher, &self.shared);
+        }
+        Ok(pushed)
+    }
+
+    async fn push_tables(&mut self, provider_timeout: Duration) -> Result<(u64, BTreeMap<String, String>), Error> {
+        let (mut snapshots, mut errors) = tables::read_all(&mut self.tables, provider_timeout).await;
+        let names = Vec::from_iter(snapshots.iter().map(|snapshot| snapshot.schema.name.clone()));
         snapshots.extend(self.settings.table()?);
+        snapshots.extend(self.declarations.table());
         let Connection { publisher, lease, subscription, .. } = &mut self.connection;
         publisher.leave_out(errors.iter().map(|(table, why)| TableRefusal::stale(table, why)).collect());
         let pushed = publisher.push(snapshots).await;
@@ -234,13 +270,13 @@ impl Runner {
             return Err(Error::NameHeld("the node was removed, or another publisher has taken its lease".into()));
         }
         let ack = pushed?;
-        self.settings.resume(&self.shared);
-        if self.shared.take_resubscription() || subscription.is_none() {
-            *subscription = self.settings.subscribe(publisher, &self.shared);
-        }
         for TableRefusal { table, why } in ack.refused {
             errors.entry(table).or_insert(why);
         }
+        names
+            .iter()
+            .filter(|name| !errors.contains_key(name.as_str()))
+            .for_each(|name| self.declarations.acknowledge(name));
         Ok((ack.revision, errors))
     }
 
@@ -281,6 +317,13 @@ impl Runner {
             tracing::warn!(%node, "node not removed: it has another publisher, or the feature level is below 4");
         }
         Ok(())
+    }
+}
+
+async fn within(limit: Duration, request: impl Future<Output = Result<(), Error>>) -> Result<(), String> {
+    match timeout(limit, request).await {
+        Ok(result) => result.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("no answer within {limit:.0?}")),
     }
 }
 

@@ -1,5 +1,6 @@
 //! `Node`: a program's own tables and settings.
 
+mod counters;
 mod lifecycle;
 mod manual;
 mod nested;

@@ -1,7 +1,7 @@
 //! The columns of a program's table, as far as they are known.
 
 use unum_proto::model::limits::COLUMNS_MAX;
-use unum_proto::model::{PROVENANCE_COLUMNS, Row};
+use unum_proto::model::{PROVENANCE_COLUMNS, Row, TableDeclaration};
 use unum_sdk::{Column, ColumnName, DataType, Invalid, TableName, TableSchema, Value};
 
 use super::probe::Fields;
@@ -12,6 +12,11 @@ pub(super) struct Columns {
     all: Vec<(ColumnName, Option<DataType>)>,
     /// Whether a row can add a column.
     can_grow: bool,
+}
+
+fn unknown_field(table: &str, name: &str) -> Invalid {
+    let what = format!("the rows of table {table} have no field {name}");
+    Invalid::new(what, "declare the column under the name that serde gives the field")
 }
 
 impl Columns {
@@ -27,14 +32,13 @@ impl Columns {
     /// Has a column for each field. A declared type overrides the field's own.
     pub(super) fn of_fields(table: &str, fields: Fields, declared: &[(String, DataType)]) -> Result<Self, Invalid> {
         if let Some((name, _)) = declared.iter().find(|(name, _)| !fields.iter().any(|(field, _)| field == name)) {
-            let what = format!("the rows of table {table} have no field {name}");
-            return Err(Invalid::new(what, "declare the column under the name that serde gives the field"));
+            return Err(unknown_field(table, name));
         }
         if fields.is_empty() {
             return Err(Invalid::new(format!("table {table} has no columns"), "give its row type a field"));
         }
         let declared = Self::from_rows(table, declared)?;
-        let mut columns = Self { can_grow: false, ..Self::from_rows(table, &[])? };
+        let mut columns = Self { table: declared.table.clone(), all: Vec::new(), can_grow: false };
         for (name, own) in fields {
             let data_type = declared.find(name).and_then(|position| declared.data_type(position)).or(own);
             let unknown =
@@ -61,6 +65,25 @@ impl Columns {
         }
         self.all.push((name.parse()?, data_type));
         Ok(self.all.len() - 1)
+    }
+
+    /// Checks a declaration against the columns, as far as they are known.
+    pub(super) fn check(&self, declaration: &TableDeclaration) -> Result<(), Invalid> {
+        let table = &self.table;
+        let mut named = declaration.key.iter().chain(&declaration.counters);
+        if let Some(name) = named.find(|name| !self.can_grow && self.find(name.as_str()).is_none()) {
+            return Err(unknown_field(table.as_str(), name.as_str()));
+        }
+        for name in &declaration.counters {
+            match self.find(name.as_str()).and_then(|position| self.data_type(position)) {
+                None | Some(DataType::Int64 | DataType::UInt64 | DataType::Float64) => {}
+                Some(other) => {
+                    let what = format!("the counter {table}.{name} is {other}");
+                    return Err(Invalid::new(what, "use a number, or declare a numeric type for the column"));
+                }
+            }
+        }
+        Ok(())
     }
 
     fn find(&self, name: &str) -> Option<usize> {

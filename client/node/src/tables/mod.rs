@@ -1,8 +1,10 @@
 //! A node's tables, and the calls of their providers.
 //!
 //! `columns` has a table's columns, which come from its `options`, from a `probe` of its row type, or from its `rows`.
+//! `declarations` tells the cluster about keys and counters.
 
 mod columns;
+mod declarations;
 mod options;
 mod probe;
 mod rows;
@@ -14,6 +16,7 @@ use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+pub(crate) use declarations::Declarations;
 use futures::future::maybe_done;
 pub use options::TableOptions;
 use serde::Serialize;
@@ -21,11 +24,13 @@ use tokio::sync::oneshot::Receiver;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 use unum_host::EmbeddedCollector;
+use unum_proto::model::TableDeclaration;
 use unum_proto::model::limits::{PUSH_TABLES_MAX, REFUSAL_BYTES_MAX};
 use unum_proto::schemas::is_built_in;
 use unum_proto::thread;
 use unum_sdk::{Invalid, NodeDescription, TableSnapshot};
 
+use self::columns::Columns;
 use crate::panics::{catch, lock};
 
 /// A push also has `node_info` and `config`.
@@ -49,11 +54,12 @@ pub(crate) struct Table {
     provider: Arc<Mutex<Provider>>,
     /// A call that has outlasted its push.
     late_call: Option<Receiver<Reading>>,
+    declaration: Option<TableDeclaration>,
 }
 
 impl Table {
     fn new(name: &str, provider: Provider) -> Self {
-        Self { name: name.to_owned(), provider: Arc::new(Mutex::new(provider)), late_call: None }
+        Self { name: name.to_owned(), provider: Arc::new(Mutex::new(provider)), late_call: None, declaration: None }
     }
 
     pub(crate) fn of_program<R, I, E>(
@@ -71,11 +77,17 @@ impl Table {
             return Err(Invalid::new(what, "choose another, for example with your program's name as a prefix"));
         }
         let mut columns = options.columns(name)?;
+        let declaration = options.declaration(name)?;
+        let checked = declaration.clone();
+        let check = move |columns: &Columns| checked.iter().try_for_each(|declaration| columns.check(declaration));
+        check(&columns)?;
         let read = move || -> Reading {
             let values = provider().map_err(|error| format!("{error:#}"))?;
-            Ok(rows::convert(&mut columns, values)?.map(unum_sdk::Table::snapshot))
+            let table = rows::convert(&mut columns, values)?;
+            check(&columns).map_err(|invalid| invalid.to_string())?;
+            Ok(table.map(unum_sdk::Table::snapshot))
         };
-        Ok(Self::new(name, Box::new(read)))
+        Ok(Self { declaration, ..Self::new(name, Box::new(read)) })
     }
 
     /// Calls the provider, unless it is still running. The rows of a late call are outdated, and are discarded.
@@ -112,6 +124,7 @@ pub(crate) fn with_node_info(mut tables: Vec<Table>, node: &NodeDescription) -> 
     if let Some(table) = tables.iter().find(|table| !names.insert(table.name.clone())) {
         return Err(Invalid::new(format!("table {} is registered twice", table.name), "give each table its own name"));
     }
+    declarations::check(&tables)?;
     let (node, mut collector) = (node.clone(), None::<EmbeddedCollector>);
     let read = move || -> Reading {
         collector.get_or_insert_default().collect(&node).map(Some).map_err(|error| error.to_string())
@@ -121,12 +134,13 @@ pub(crate) fn with_node_info(mut tables: Vec<Table>, node: &NodeDescription) -> 
     Ok(tables)
 }
 
+/// How long a regular push waits for a provider.
+pub(crate) fn provider_timeout(interval: Duration) -> Duration {
+    (interval / 2).clamp(PROVIDER_TIMEOUT_MIN, PROVIDER_TIMEOUT_MAX)
+}
+
 /// Returns the snapshots, and the causes of the tables that have none.
-pub(crate) async fn read_all(
-    tables: &mut [Table],
-    interval: Duration,
-) -> (Vec<TableSnapshot>, BTreeMap<String, String>) {
-    let limit = (interval / 2).clamp(PROVIDER_TIMEOUT_MIN, PROVIDER_TIMEOUT_MAX);
+pub(crate) async fn read_all(tables: &mut [Table], limit: Duration) -> (Vec<TableSnapshot>, BTreeMap<String, String>) {
     let mut calls = Vec::with_capacity(tables.len());
     for table in tables {
         let name = table.name.clone();

@@ -1,9 +1,10 @@
-//! How a table's columns are found.
+//! How a table's columns are found, and what they mean.
 
 use std::fmt;
 use std::marker::PhantomData;
 
 use serde::Deserialize;
+use unum_proto::model::TableDeclaration;
 use unum_sdk::{DataType, Invalid};
 
 use super::columns::Columns;
@@ -18,6 +19,9 @@ pub struct TableOptions<R> {
     /// Without it, the rows reveal the fields.
     probe: Option<Probe>,
     declared: Vec<(String, DataType)>,
+    key: Vec<String>,
+    counters: Vec<String>,
+    is_partial: bool,
     row: PhantomData<fn(R)>,
 }
 
@@ -40,7 +44,14 @@ impl<R> TableOptions<R> {
     /// A column that is not declared appears with its first value, and keeps that value's type. The table is first
     /// pushed when it has a column.
     pub fn from_rows() -> Self {
-        Self { probe: None, declared: Vec::new(), row: PhantomData }
+        Self {
+            probe: None,
+            declared: Vec::new(),
+            key: Vec::new(),
+            counters: Vec::new(),
+            is_partial: false,
+            row: PhantomData,
+        }
     }
 
     /// Declares a column's type, such as `Timestamp` for a time that serializes as RFC 3339 text, or `Float64` for a
@@ -50,7 +61,42 @@ impl<R> TableOptions<R> {
         self
     }
 
-    pub(super) fn columns(self, table: &str) -> Result<Columns, Invalid> {
+    /// Declares the columns that identify a row within this node, so that history functions and the console need no
+    /// column lists. This requires feature level 5.
+    pub fn key<S: Into<String>>(self, columns: impl IntoIterator<Item = S>) -> Self {
+        Self { key: columns.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// Declares cumulative counters. They must start at zero with the node and with each new key, and never decrease.
+    /// Without a key, the table has one row.
+    ///
+    /// The node then pushes once more when it stops, so that `totals()` and `rates()` miss nothing.
+    pub fn counters<S: Into<String>>(self, columns: impl IntoIterator<Item = S>) -> Self {
+        Self { counters: columns.into_iter().map(Into::into).collect(), ..self }
+    }
+
+    /// Says that the table omits some keys, as a top ten does. A key that appears may then have older counts.
+    pub fn partial(self) -> Self {
+        Self { is_partial: true, ..self }
+    }
+
+    /// Returns `None` if there is neither a key nor a counter.
+    pub(super) fn declaration(&self, table: &str) -> Result<Option<TableDeclaration>, Invalid> {
+        if self.is_partial && self.counters.is_empty() {
+            return Err(Invalid::new(format!("table {table} is partial, but has no counters"), "declare some"));
+        }
+        if self.key.is_empty() && self.counters.is_empty() {
+            return Ok(None);
+        }
+        let parse = |names: &[String]| names.iter().map(|name| name.parse()).collect::<Result<_, Invalid>>();
+        let process = format!("{:032x}", rand::random::<u128>());
+        let mut declaration =
+            TableDeclaration::new(table.parse()?, parse(&self.key)?, parse(&self.counters)?, &process)?;
+        declaration.is_partial = self.is_partial;
+        Ok(Some(declaration))
+    }
+
+    pub(super) fn columns(&self, table: &str) -> Result<Columns, Invalid> {
         match self.probe {
             Some(probe) => Columns::of_fields(table, probe(table)?, &self.declared),
             None => Columns::from_rows(table, &self.declared),
@@ -60,6 +106,10 @@ impl<R> TableOptions<R> {
 
 impl<R> fmt::Debug for TableOptions<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TableOptions").field("declared", &self.declared).finish_non_exhaustive()
+        f.debug_struct("TableOptions")
+            .field("declared", &self.declared)
+            .field("key", &self.key)
+            .field("counters", &self.counters)
+            .finish_non_exhaustive()
     }
 }
