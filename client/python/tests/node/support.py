@@ -95,3 +95,17 @@ def python(*arguments, **options):
             yield process
         finally:
             process.kill()
+
+
+def sample(client):
+    """Takes a sample of the history, and returns its ID."""
+    client.query("CREATE SAMPLE")
+    [(sample_id,)] = select(client, "SELECT MAX(sample_id) FROM information_schema.history_samples")
+    return sample_id
+
+
+def total(client, table, node_type, since, counter="total"):
+    """The increase of a counter over all nodes of a type until now, and whether it is a lower bound."""
+    source = f"totals('{table}', {since}, {sample(client)})"
+    rows = client.query(f"SELECT {counter}, is_lower_bound FROM {source} WHERE node_type = ?", [node_type])
+    return sum(row[counter] or 0 for row in rows), any(row["is_lower_bound"] for row in rows)

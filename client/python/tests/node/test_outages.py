@@ -203,6 +203,43 @@ sys.stdin.read()
         assert process.wait(10) == 0
 
 
+@pytest.mark.parametrize("fault", ["freeze", "kill"])
+def test_failed_last_push_is_logged_once_and_within_the_stop_timeout(replicas, new_node, name, caplog, fault):
+    node = new_node(stop_timeout=1).table(name, lambda: [{"total": 1}], counters=["total"]).start(wait=30)
+    getattr(replicas, fault)()
+    began = time.monotonic()
+    node.stop()
+    assert time.monotonic() - began < 1.5
+    assert sum("the counts since the previous push are lost" in line for line in logged(caplog, name)) == 1
+
+
+@pytest.mark.parametrize("is_pushing", [False, True])
+def test_last_push_leaves_a_frozen_replica(replicas, new_node, name, caplog, is_pushing):
+    *others, follower = replicas.leader_first()[1].split(",")
+    client, row = Client(others), {"total": 1}
+    node = new_node(endpoints=[follower, *others], stop_timeout=3).table(name, lambda: [row], counters=["total"])
+    node.start(wait=30)
+    replicas.freeze(next(number for number, replica in replicas.described.items() if replica["http"] == follower))
+    if is_pushing:
+        with pytest.raises(OperationalError, match="not committed"):
+            node.push_now(timeout=0.2)
+    row["total"] = 2
+    node.stop()
+    assert logged(caplog, name) == []
+    assert select(client, f"SELECT total FROM cluster_{name}") == [(2,)]
+    assert select(client, "SELECT status FROM publishers WHERE node_type = ?", name) == [("released",)]
+
+
+def test_last_push_outlasts_an_election(replicas, new_node, name):
+    leader, endpoints = replicas.leader_first()
+    row = {"total": 1}
+    node = new_node(endpoints=endpoints, stop_timeout=30).table(name, lambda: [row], counters=["total"]).start(wait=30)
+    replicas.kill(leader)
+    row["total"] = 2
+    node.stop()
+    assert select(Client(replicas.endpoints), f"SELECT total FROM cluster_{name}") == [(2,)]
+
+
 def test_pushes_settings_and_release_leave_a_frozen_replica(replicas, new_node, name):
     _, endpoints = replicas.leader_first()
     *others, follower = endpoints.split(",")

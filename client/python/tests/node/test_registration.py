@@ -19,6 +19,20 @@ class Order:
     note: bytes
 
 
+def orders() -> list[Order]:
+    return []
+
+
+def keyed(node):
+    return node.table("keyed", list, key=["name"])
+
+
+def with_tables(node, count):
+    for number in range(count):
+        node.table(f"t{number}", list)
+    return node
+
+
 async def coroutine():
     return []
 
@@ -45,6 +59,25 @@ async def coroutine():
         (lambda node: node.table("jobs", list, row=Order, types={"items": "DOUBLE"}), "cannot store list as DOUBLE"),
         (lambda node: node.table("jobs", list, row=Order, types={"note": "TEXT"}), "cannot store bytes as TEXT"),
         (lambda node: node.table("jobs", list, row=make_dataclass("R", [("revision", int)])), "revision is reserved"),
+        (lambda node: node.table("jobs", list, key="name"), "key is a str; pass a list of column names"),
+        (lambda node: node.table("jobs", list, counters="total"), "counters is a str"),
+        (lambda node: node.table("jobs", list, key={"a", "b"}), "key is a set"),
+        (lambda node: node.table("jobs", list, key=["a", "b", "a"]), "key names a twice"),
+        (lambda node: node.table("jobs", list, counters=["n", "n"]), "counters names n twice"),
+        (lambda node: node.table("jobs", list, key=["n"], counters=["n"]), "column n is in both key and counters"),
+        (lambda node: node.table("jobs", list, key=["a,b"]), "invalid column name 'a,b'"),
+        (lambda node: node.table("jobs", list, counters=[["n"]]), r"invalid column name \['n'\]"),
+        (lambda node: node.table("jobs", list, key=["node_id"]), "node_id is reserved"),
+        (lambda node: node.table("jobs", list, row=Order, key=["item"]), "key names item, .* are items, note"),
+        (lambda node: node.table("jobs", orders, counters=["n"]), "counters names n, .* are items, note"),
+        (lambda node: node.table("jobs", list, row=Order, counters=["note"]), "counter note is BLOB; use int or float"),
+        (lambda node: node.table("jobs", list, types={"n": "TEXT"}, counters=["n"]), "counter n is TEXT"),
+        (lambda node: node.table("jobs", list, key=["a"], partial=True), "partial=True applies only to counters"),
+        (lambda node: node.table("jobs", list, counters=["n"], partial="no"), "partial is a str"),
+        (lambda node: keyed(node).table("table_declarations", list), "publishes table_declarations itself"),
+        (lambda node: keyed(node.table("table_declarations", list)), "publishes table_declarations itself"),
+        (lambda node: with_tables(keyed(node), 61), "t60; the limit is 61 tables for a node that declares"),
+        (lambda node: keyed(with_tables(node, 61)), "keyed; the limit is 61 tables for a node that declares"),
         (lambda node: node.setting("log level", Setting("")), "invalid setting key"),
         (lambda node: node.setting("level", "info"), r"pass Setting\(default\)"),
         (lambda node: node.setting("a", Setting(1)).setting("a", Setting(1)), "already registered"),

@@ -12,7 +12,7 @@ from ..errors import DataError, ProgrammingError
 from . import hints, kinds, models
 from .kinds import BOOL, BYTES, FLOAT64, INT64, TEXT, TIMESTAMP, UINT64, Convert, kind_of
 
-_SQL_NAMES = {
+SQL_NAMES = {
     BOOL: "BOOLEAN",
     INT64: "BIGINT",
     UINT64: "BIGINT UNSIGNED",
@@ -37,10 +37,10 @@ class ColumnType(NamedTuple):
 
 
 def declared_type(column: str, sql_name: object) -> ColumnType:
-    for data_type, known in _SQL_NAMES.items():
+    for data_type, known in SQL_NAMES.items():
         if isinstance(sql_name, str) and sql_name.upper() == known:
             return ColumnType(data_type, is_declared=True)
-    remedy = f"use one of the strings {', '.join(_SQL_NAMES.values())}"
+    remedy = f"use one of the strings {', '.join(SQL_NAMES.values())}"
     raise ProgrammingError(f"invalid type {sql_name!r:.100} for column {column}; {remedy}")
 
 
@@ -137,7 +137,7 @@ def _converter(cls: type, column_type: ColumnType) -> Convert | None:
             return _parsed_time
         if target == TIMESTAMP and issubclass(cls, date):
             return lambda day: kinds.microseconds(datetime.combine(day, time()))
-    raise TypeError(f"cannot store {cls.__name__} as {_SQL_NAMES[str(target)]}")
+    raise TypeError(f"cannot store {cls.__name__} as {SQL_NAMES[str(target)]}")
 
 
 def _number_converter(cls: type) -> Convert | None:
@@ -214,6 +214,6 @@ def _integer_type(column: str, column_type: ColumnType, values: list[int | None]
         data_type = UINT64
     for number in least, most:
         if number not in _RANGES[str(data_type)]:
-            cause = f"the integer does not fit in {_SQL_NAMES[str(data_type)]}; declare another type with types="
+            cause = f"the integer does not fit in {SQL_NAMES[str(data_type)]}; declare another type with types="
             raise _error(column, values.index(number), cause)
     return data_type

@@ -1,5 +1,6 @@
 """The calls of the publisher protocol, with failover, and the lease under which they are made."""
 
+import copy
 import os
 import socket
 import threading
@@ -43,6 +44,10 @@ def is_outage(error: BaseException) -> bool:
     return isinstance(error, Error) and error.status in _RETRYABLE
 
 
+def _attempt_timeout_s(body: bytes) -> float:
+    return ATTEMPT_TIMEOUT_S + len(body) / BODY_BYTES_PER_S
+
+
 class Api:
     def __init__(self, transport: Transport, stopping: threading.Event, interval_s: float) -> None:
         self.transport = transport
@@ -60,12 +65,10 @@ class Api:
         backoff = backoff or self.backoff
         attempts = Attempts(self.transport, float("inf"), writes=False, backoff=backoff)
         deadline = time.monotonic() + (0 if backoff.rounds else RETRY_FOR_S)
-        timeout = ATTEMPT_TIMEOUT_S + len(body) / BODY_BYTES_PER_S
+        timeout = _attempt_timeout_s(body)
         while not self._stopping.is_set():
             try:
-                reply = self.attempt(attempts.replica, path, body, timeout)
-                if unavailable := reply.get("unavailable"):
-                    raise self._unavailable(unavailable)
+                reply = self._served(attempts.replica, path, body, timeout)
             except Error as error:
                 pause_s = attempts.record(error)
                 if pause_s and time.monotonic() + pause_s > deadline:
@@ -87,6 +90,13 @@ class Api:
             host, port = self.transport.addresses[replica]
             raise NotConnectedError(f"{host}:{port} has no {path}; upgrade it to 0.4.0 or later") from error
 
+    def _served(self, replica: int, path: str, body: bytes, timeout: float) -> dict[str, Any]:
+        """Like `attempt`, but a reply of `unavailable` is an error."""
+        reply = self.attempt(replica, path, body, timeout)
+        if unavailable := reply.get("unavailable"):
+            raise self._unavailable(unavailable)
+        return reply
+
     def _note_ip(self, connection: socket.socket) -> None:
         self.ip = connection.getsockname()[0]
 
@@ -97,6 +107,42 @@ class Api:
         error.status = 429 if unavailable["reason"] == "PUSH_UNAVAILABLE_REASON_RESOURCE_EXHAUSTED" else 503
         error._delay_s = unavailable["retry_after_ms"] / 1000
         return error
+
+
+class DeadlineApi(Api):
+    """The calls of a node that is stopping. They are repeated until `deadline`, when `api` no longer makes any."""
+
+    def __init__(self, api: Api, deadline: float, pause_max_s: float) -> None:
+        super().__init__(api.transport, api._stopping, pause_max_s)
+        self._api = api
+        self._deadline = deadline
+
+    def call(self, path: str, body: bytes, backoff: Backoff | None = None) -> dict[str, Any]:
+        backoff = backoff or self.backoff
+        attempts = Attempts(self.transport, float("inf"), writes=False, reconnects=True, backoff=backoff)
+        untried = len(self.transport.addresses)
+        failure: Error = NoResponseError("no time is left of the stop timeout")
+        while (left_s := self._deadline - time.monotonic()) > 0:
+            untried -= 1
+            # A frozen replica must leave time for the next one.
+            timeout = min(left_s / 2 if untried > 0 else left_s, _attempt_timeout_s(body))
+            try:
+                reply = self._served(attempts.replica, path, body, timeout)
+            except Error as error:
+                failure = error
+                pause_s = attempts.record(error)
+                if time.monotonic() + pause_s >= self._deadline:
+                    break
+                time.sleep(pause_s)
+            else:
+                backoff.reset()
+                return reply
+        raise failure
+
+    def _note_ip(self, connection: socket.socket) -> None:
+        super()._note_ip(connection)
+        # The node describes itself with the address of the other one.
+        self._api.ip = self.ip
 
 
 class Lease:
@@ -112,6 +158,15 @@ class Lease:
             "boot_id": read_text("/proc/sys/kernel/random/boot_id"),
             "machine_id": read_text("/etc/machine-id"),
         }
+
+    def hand_over(self, api: Api) -> "Lease":
+        """Returns a copy that calls `api`, and that a late reply to this lease's request cannot change.
+
+        This lease's own API must have stopped. The copy's sequence numbers then follow all that were sent.
+        """
+        lease = copy.copy(self)
+        lease._api = api
+        return lease
 
     def acquire(self) -> None:
         for _ in range(REGISTER_ATTEMPTS_MAX):

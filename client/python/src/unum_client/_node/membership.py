@@ -16,7 +16,7 @@ class Membership:
         service = f"{sorted(api.transport.addresses)} {options.node_type}/{options.id}"
         self._slots = Slots(service) if options.workers else None
         self._slot: Slot | None = None
-        # Orders `claim` and `leave`, which run on different threads.
+        # Orders `claim` against `claim_last` and `leave`, which run on another thread.
         self._lock = threading.Lock()
         self._has_left = False
 
@@ -25,15 +25,25 @@ class Membership:
         with self._lock:
             if self._has_left:
                 raise StoppedError("the node has stopped")
-            if self.lease is None and self._slots:
-                try:
-                    self._slot = self._slot or self._slots.take()
-                    self.lease = self._lease_of(self._slot)
-                except OSError as error:
-                    remedy = "set TMPDIR to a writable directory that all workers share"
-                    raise InterfaceError(f"cannot get a worker number: {error}; {remedy}") from error
-            self.lease = self.lease or Lease(self._api, self._options.node_type, self._options.id)
+            return self._claim()
+
+    def claim_last(self, api: Api) -> Lease:
+        """Takes the lease from the publisher's thread, for the last push. It then makes its calls through `api`."""
+        with self._lock:
+            self._has_left = True
+            self.lease = self._claim().hand_over(api)
             return self.lease
+
+    def _claim(self) -> Lease:
+        if self.lease is None and self._slots:
+            try:
+                self._slot = self._slot or self._slots.take()
+                self.lease = self._lease_of(self._slot)
+            except OSError as error:
+                remedy = "set TMPDIR to a writable directory that all workers share"
+                raise InterfaceError(f"cannot get a worker number: {error}; {remedy}") from error
+        self.lease = self.lease or Lease(self._api, self._options.node_type, self._options.id)
+        return self.lease
 
     def _lease_of(self, slot: Slot) -> Lease:
         return Lease(self._api, self._options.node_type, f"{self._options.id}-{slot.number}", slot.instance())

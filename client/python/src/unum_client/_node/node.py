@@ -16,12 +16,15 @@ from typing import Any, Self
 from .._built_in_tables import is_built_in
 from .._transport import Transport
 from ..errors import InterfaceError, ProgrammingError
+from .declaration import parse_declaration
+from .declarations_table import DECLARATIONS_TABLE, Process
+from .names import check_name
 from .options import Options
 from .publisher import Publisher
 from .setting import Setting
 from .slots import SLOTS_MAX
 from .status import NodeStatus, SettingsOrigin
-from .tables import Table, check_name
+from .tables import Table
 
 _LOG = logging.getLogger("unum_client")
 
@@ -32,6 +35,8 @@ LABELS_MAX = 62
 LABEL_CHARS_MAX = 256
 # A push holds 64 tables, including node_info and config.
 TABLES_MAX = 62
+# The declarations take one more place.
+DECLARING_TABLES_MAX = TABLES_MAX - 1
 INTERVAL_MIN_S, INTERVAL_MAX_S = 0.1, 3600
 WAIT_MAX_S = 3600
 
@@ -99,6 +104,7 @@ class Node:
         self._tables: dict[str, Table] = {}
         self._settings: dict[str, Setting[Any]] = {}
         self._publisher: Publisher | None = None
+        self._process = Process()
 
     def table(
         self,
@@ -107,12 +113,19 @@ class Node:
         *,
         row: type | None = None,
         types: Mapping[str, str] | None = None,
+        key: Sequence[str] | None = None,
+        counters: Sequence[str] | None = None,
+        partial: bool = False,
     ) -> Self:
         """Publishes the rows that `provider` returns as `cluster_NAME`.
 
         Rows are dataclasses, named tuples, dicts, attrs instances or pydantic models. The columns come from `row`, from
         an annotation such as `-> list[Queue]`, or else from the rows. `types` overrides the SQL types of some columns,
         as in `{"price": "DOUBLE"}`.
+
+        `key` names the columns that identify a row. `counters` names those that only grow, and start at zero with the
+        process and with each new key. Without a key, such a table has one row. `partial` says that it does not list
+        every key, as in a top ten. A node with counters pushes once more when it stops.
         """
         self._check_stopped()
         check_name("table", name)
@@ -122,7 +135,9 @@ class Node:
             raise ProgrammingError(f"table {name} is already registered")
         if len(self._tables) == TABLES_MAX:
             raise ProgrammingError(f"cannot register table {name}; the limit is {TABLES_MAX} tables")
-        self._tables[name] = Table(name, provider, row, types)
+        table = Table(name, provider, row, types, declaration=parse_declaration(key, counters, partial))
+        _check_room_for_declarations(name, [*self._tables.values(), table])
+        self._tables[name] = table
         return self
 
     def setting(self, key: str, setting: Setting[Any]) -> Self:
@@ -157,7 +172,10 @@ class Node:
             setting._attach(key)
         # A new transport, because a parent's thread may have held the old one's locks at a fork.
         transport = self._connect(defers_certs=True)
-        publisher = Publisher(transport, self._options, list(self._tables.values()), dict(self._settings))
+        if self._process.pid != os.getpid():
+            self._process = Process()
+        tables = list(self._tables.values())
+        publisher = Publisher(transport, self._options, tables, dict(self._settings), self._process)
         publisher.start()
         _RUNNING.add(publisher)
         # The latest handler runs first, so providers stop before the program's earlier handlers close their state.
@@ -189,7 +207,10 @@ class Node:
         return NodeStatus(id=self._options.id, error="the node is not running in this process")
 
     def stop(self) -> None:
-        """Stops publishing and releases the lease, within `stop_timeout`. The interpreter's exit does the same."""
+        """Stops publishing and releases the lease, within `stop_timeout`. The interpreter's exit does the same.
+
+        A node with counters first calls its providers and pushes once more.
+        """
         if publisher := self._running():
             self._publisher = None
             _stop([publisher])
@@ -219,6 +240,18 @@ def _check_node_name(what: str, name: object, chars_max: int) -> None:
     if not isinstance(name, str) or len(name) > chars_max or not re.fullmatch(r"[a-z0-9_.-]+", name):
         remedy = f"use 1 to {chars_max} lowercase letters, digits, _, . and -"
         raise InterfaceError(f"invalid node {what} {name!r:.100}; {remedy}")
+
+
+def _check_room_for_declarations(name: str, tables: Sequence[Table]) -> None:
+    """`tables` includes the new one, which is called `name`."""
+    if not any(table.declaration for table in tables):
+        return
+    if any(table.name == DECLARATIONS_TABLE for table in tables):
+        cause = f"a node that declares a key or counters publishes {DECLARATIONS_TABLE} itself"
+        raise ProgrammingError(f"cannot register table {name}; {cause}, so rename your table of that name")
+    if len(tables) > DECLARING_TABLES_MAX:
+        limit = f"the limit is {DECLARING_TABLES_MAX} tables for a node that declares a key or counters"
+        raise ProgrammingError(f"cannot register table {name}; {limit}")
 
 
 def _absolute_path(name: str, path: str | os.PathLike[str]) -> Path:

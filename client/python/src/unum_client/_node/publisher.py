@@ -11,8 +11,10 @@ from .._backoff import JITTER
 from .._transport import Transport
 from ..errors import Error, OperationalError, OtherClusterError
 from .collector import Collected, Collector
+from .declarations_table import Process
 from .desired import Desired, config_table
-from .lease import Api, HeldError, Lease, is_outage
+from .last_push import LastPush
+from .lease import Api, DeadlineApi, HeldError, Lease, is_outage
 from .membership import Membership
 from .node_info import COLUMNS, NodeInfo
 from .options import ALL_TABLES_LABEL, IN_MEMORY_LABEL, Options
@@ -29,6 +31,8 @@ _LOG = logging.getLogger("unum_client")
 
 # The share of the stop timeout in which a request in progress may finish.
 FINISH_SHARE = 0.25
+# The share of the stop timeout that the last push leaves for the release.
+RELEASE_SHARE = 0.2
 # How long applied settings wait for their push before the stream starts again.
 CONFIG_PUSH_TIMEOUT_S = 60.0
 # How long the first push waits for the current settings.
@@ -37,11 +41,18 @@ READ_WAIT_S = 2.0
 
 class Publisher:
     def __init__(
-        self, transport: Transport, options: Options, tables: Sequence[Table], settings: Mapping[str, Setting[Any]]
+        self,
+        transport: Transport,
+        options: Options,
+        tables: Sequence[Table],
+        settings: Mapping[str, Setting[Any]],
+        process: Process,
     ) -> None:
         self.pid = os.getpid()
         self._stopped = threading.Event()
         self._release_error: str | None = "no answer within the stop timeout"
+        self._counter_tables = [table.name for table in tables if table.has_counters]
+        self._last_push_error = "no answer within the stop timeout" if self._counter_tables else None
         self._options, self._id = options, options.id
         self._labels = {**options.labels, ALL_TABLES_LABEL: "true"} | ({IN_MEMORY_LABEL: "true"} if settings else {})
         self._stopping, self._stop_deadline = threading.Event(), 0.0
@@ -52,7 +63,7 @@ class Publisher:
         built_in = [Table("node_info", lambda: [info.read() | self._identity()], columns=COLUMNS)]
         # It comes before the program's tables, because it cannot be sent in parts.
         built_in += [config_table(settings)] if settings else []
-        self._collector = Collector([*built_in, *tables], options.provider_timeout_s, self._problems)
+        self._collector = Collector([*built_in, *tables], options.provider_timeout_s, self._problems, process)
         self._desired = Desired(settings, self._problems)
         self._file = None
         if settings and options.settings_file:
@@ -94,12 +105,17 @@ class Publisher:
         try:
             # Started now, because Python 3.12 starts no thread during its exit.
             threading.Thread(target=self._stop_when_asked, name="unum stop", daemon=True).start()
+            if self._counter_tables:
+                self._collector.start()
             if self._file:
                 self._file.start()
             if self._stream:
                 threading.Thread(target=self._stream.run, name="unum settings", daemon=True).start()
             self._thread.start()
         except RuntimeError:
+            # A node that could not start makes no last push.
+            self._counter_tables = []
+            self._collector.close()
             self.begin_stop()
             raise
 
@@ -164,6 +180,11 @@ class Publisher:
         """Waits until the lease is released or the stop timeout has passed."""
         self._stopped.wait(self._stop_deadline - time.monotonic())
         # Logged on the caller's thread, because the interpreter may be exiting.
+        with self._changed:
+            lost, self._last_push_error = self._last_push_error, None
+        if lost:
+            message = "node %s: the last push failed, so the counts since the previous push are lost: %s"
+            _LOG.warning(message, self._problems.node, lost)
         if error := self._release_error:
             message = "node %s: stopping without releasing the lease; it ends after the node's TTL: %s"
             _LOG.warning(message, self._problems.node, error)
@@ -176,8 +197,13 @@ class Publisher:
                 self._stream.close()
             if self._thread.is_alive():
                 self._thread.join(FINISH_SHARE * self._options.stop_timeout_s)
-            is_stuck = self._thread.is_alive()
-            self._membership.leave(self._stop_deadline, self._api.transport.preferred + is_stuck)
+            transport = self._api.transport
+            replica = transport.preferred + self._thread.is_alive()
+            if self._counter_tables:
+                transport.preferred = replica % len(transport.addresses)
+                self._push_last()
+                replica = transport.preferred
+            self._membership.leave(self._stop_deadline, replica)
             self._release_error = None
         except (Error, OSError) as error:
             self._release_error = describe(error)
@@ -185,6 +211,22 @@ class Publisher:
             if self._file:
                 self._file.close(self._stop_deadline - time.monotonic())
             self._stopped.set()
+
+    def _push_last(self) -> None:
+        options = self._options
+        deadline = self._stop_deadline - RELEASE_SHARE * options.stop_timeout_s
+        try:
+            self._reload_certs()
+            api = DeadlineApi(self._api, deadline, options.retry_pause_s)
+            lease = self._membership.claim_last(api)
+            self._adopt_id(lease)
+            pusher = (self._pusher or Pusher(lease)).hand_over(lease)
+            last_push = LastPush(api, lease, pusher, self._collector, self._describe_node)
+            self._last_push_error = last_push.send(self._counter_tables, deadline, options.retry_pause_s)
+        except Exception as error:  # noqa: BLE001 - the release must follow any failure
+            self._last_push_error = describe(error)
+        finally:
+            self._collector.close()
 
     def _apply_file(self, texts: Mapping[str, str] | None) -> None:
         if self._stream and texts is not None:
@@ -221,6 +263,8 @@ class Publisher:
             try:
                 self._reload_certs()
                 lease = self._register()
+                if self._stopping.is_set():
+                    break
                 collected = collected or self._collector.collect()
                 self._push(lease, collected, ticket)
             except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
@@ -230,7 +274,9 @@ class Publisher:
                 schedule.advance(collected.at)
                 wake_at, collected = schedule.due, None
                 self._remove_abandoned()
-        self._collector.close()
+        # Otherwise the last push still needs the providers.
+        if not self._counter_tables:
+            self._collector.close()
 
     def _wait(self, ticket: int, wake_at: float) -> int | None:
         """Returns the latest ticket when a push is due, or None when the node stops."""
@@ -242,12 +288,15 @@ class Publisher:
 
     def _register(self) -> Lease:
         lease = self._membership.claim()
-        self._id = lease.key["id"]
-        self._problems.node = f"{self._options.node_type}/{self._id}"
+        self._adopt_id(lease)
         if lease.epoch is None:
             self._pusher = self._session = None
             self._acquire(lease)
         return lease
+
+    def _adopt_id(self, lease: Lease) -> None:
+        self._id = lease.key["id"]
+        self._problems.node = f"{self._options.node_type}/{self._id}"
 
     def _acquire(self, lease: Lease) -> None:
         """Registers before it reads, so that a rollout's guard sees the restart even if a value crashes the program."""
@@ -261,11 +310,15 @@ class Publisher:
         if self._stream and self._needs_read:
             self._stream.request_read(lease.key).wait(READ_WAIT_S)
 
-    def _push(self, lease: Lease, collected: Collected, ticket: int) -> None:
+    def _describe_node(self, lease: Lease) -> bytes:
         options = self._options
         node = {"ip": self._api.ip, "version": options.version, "labels": self._labels, "ttl_ms": options.ttl_ms}
+        return to_json({"key": lease.key, **node})
+
+    def _push(self, lease: Lease, collected: Collected, ticket: int) -> None:
         self._pusher = self._pusher or Pusher(lease)
-        pushed = self._pusher.push(to_json({"key": lease.key, **node}), collected.snapshots, collected.stale)
+        snapshots = self._collector.snapshots(collected, is_last=False)
+        pushed = self._pusher.push(self._describe_node(lease), snapshots, collected.stale)
         self._problems.end(PUSH)
         self._collector.pushed(collected, pushed)
         self._session = self._session or Session(lease.key, lease.epoch, pushed.revision)

@@ -36,6 +36,13 @@ class Pusher:
         self._lease = lease
         self._stored: dict[str, Stored] = {}
 
+    def hand_over(self, lease: Lease) -> "Pusher":
+        """Returns a pusher that continues under a copy of this one's lease."""
+        pusher = Pusher(lease)
+        # Empty while a push is under way.
+        pusher._stored = self._stored
+        return pusher
+
     def push(self, node: bytes, snapshots: Mapping[str, Snapshot], stale: Mapping[str, str]) -> Pushed:
         """Makes all snapshots visible at one revision. `stale` has the cause for each table without one."""
         # A push that fails may still be applied, so no reference survives it.

@@ -18,20 +18,30 @@ class Runner:
         self._calls: queue.Queue[tuple[Callable[[], object], Future[Any]] | None] = queue.Queue()
         self._has_thread = False
 
+    def start(self) -> None:
+        """Starts the thread, unless it runs."""
+        if not self._has_thread:
+            threading.Thread(target=self._run, name=self._name, daemon=True).start()
+            self._has_thread = True
+
     def submit(self, function: Callable[[], _T]) -> Future[_T]:
         """Starts a call. Its future fails at once if the previous call has not returned."""
         future: Future[_T] = Future()
         try:
             if self.is_busy:
                 raise TimeoutError("the previous call has not returned")
-            if not self._has_thread:
-                threading.Thread(target=self._run, name=self._name, daemon=True).start()
-                self._has_thread = True
+            self.start()
         except (TimeoutError, RuntimeError) as error:
             future.set_exception(error)
         else:
             self.is_busy = True
             self._calls.put((function, future))
+        return future
+
+    def submit_last(self, function: Callable[[], _T]) -> Future[_T]:
+        """Queues a call behind the current one. The thread must have been started."""
+        future: Future[_T] = Future()
+        self._calls.put((function, future))
         return future
 
     def close(self) -> None:

@@ -85,9 +85,11 @@ class Stream:
         self._published: list[object] | None = desired.values()
 
     def request_read(self, key: Mapping[str, str]) -> threading.Event:
-        """The event is set when the values are applied, or the read has failed."""
+        """The event is set when the values are applied, the read has failed, or the stream was closed before it."""
         with self._changed:
             self._wanted_read = Read(key)
+            if self._is_closed:
+                self._wanted_read.ended.set()
             self._changed.notify_all()
             return self._wanted_read.ended
 
@@ -112,6 +114,8 @@ class Stream:
     def close(self) -> None:
         with self._changed:
             self._is_closed, self._session = True, None
+            if self._wanted_read:
+                self._wanted_read.ended.set()
             self._interrupt()
 
     def _interrupt(self) -> None:

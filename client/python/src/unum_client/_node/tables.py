@@ -3,7 +3,6 @@
 import hashlib
 import inspect
 import json
-import re
 import time
 import typing
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -16,9 +15,9 @@ from .._mapping.columns import ColumnType, declared_type, encode_column, field_t
 from .._mapping.models import is_model
 from .._mapping.records import is_record, published_annotations, values_of
 from ..errors import DataError, ProgrammingError
+from .declaration import Declaration
+from .names import check_columns
 
-COLUMNS_MAX = 512
-RESERVED_COLUMNS = ("node_type", "node_id", "collected_at", "received_at", "revision")
 # The server's default quota. It also ends an endless generator.
 TABLE_ROWS_MAX = 1_000_000
 TABLE_BYTES_MAX = 32 << 20
@@ -34,12 +33,6 @@ ROW_JSON_BYTES_MAX = 6 * (64 << 10)
 def to_json(value: object) -> bytes:
     # An unpaired surrogate, as in an undecodable file name, would make the whole push invalid.
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
-
-
-def check_name(what: str, name: object) -> None:
-    if not isinstance(name, str) or not re.fullmatch(r"[a-z_][a-z0-9_]{0,63}", name):
-        remedy = "use 1 to 64 lowercase letters, digits and underscores, without a leading digit"
-        raise ProgrammingError(f"invalid {what} name {name!r:.100}; {remedy}")
 
 
 class Piece(NamedTuple):
@@ -68,26 +61,34 @@ class Table:
         row: type | None = None,
         types: Mapping[str, str] | None = None,
         columns: Mapping[str, str] | None = None,
+        declaration: Declaration | None = None,
     ) -> None:
         if not callable(provider) or inspect.iscoroutinefunction(provider) or inspect.isasyncgenfunction(provider):
             raise ProgrammingError(f"the provider of {name} must be a synchronous function, such as lambda: rows")
         self.name, self._provider = name, provider
+        self.declaration = declaration
         self._declared = _declared_types({} if types is None else types)
+        if declaration:
+            declaration.check_types({column: declared.data_type for column, declared in self._declared.items()})
         # None while the rows must show the columns.
         self._fixed: Mapping[str, ColumnType] | None = None
         if columns:
             self._fixed = {column: ColumnType(data_type) for column, data_type in columns.items()}
         elif row := row or _annotated_row(provider):
-            self._fixed = _columns_of(row, self._declared)
+            self._fixed = self._columns_of(row)
         # The types in the last snapshot, for columns that have no value to show theirs.
         self._last: dict[str, str] = {}
+
+    @property
+    def has_counters(self) -> bool:
+        return bool(self.declaration and self.declaration.counters)
 
     def collect(self) -> Snapshot | None:
         """Returns None while the table is empty and its columns are unknown."""
         collected_at_us = time.time_ns() // 1000
         rows = self._rows()
         if self._fixed is None and rows and is_record(type(rows[0])):
-            self._fixed = _columns_of(type(rows[0]), self._declared)
+            self._fixed = self._columns_of(type(rows[0]))
         rows = _readable(rows)
         types, columns = {}, []
         for name, column_type in (self._fixed or self._columns_in(rows)).items():
@@ -102,6 +103,13 @@ class Table:
             return None
         if not types:
             raise DataError("the columns are unknown until a row has a value; declare them with row=")
+        if self.declaration:
+            self.declaration.check_types(types)
+            if missing := [name for name in self.declaration.columns if name not in types]:
+                if not rows:
+                    return None
+                remedy = "check the name, or declare its type with types="
+                raise DataError(f"column {missing[0]} is a key or counter, but no row has a value for it; {remedy}")
         self._last = types
         described = [{"name": name, "data_type": f"DATA_TYPE_{kind}", "nullable": True} for name, kind in types.items()]
         schema = to_json({"name": self.name, "columns": described})
@@ -122,11 +130,17 @@ class Table:
             raise DataError(f"the provider returned over {TABLE_ROWS_MAX:,} rows; return fewer")
         return rows
 
+    def _columns_of(self, row: type) -> Mapping[str, ColumnType] | None:
+        columns = _class_columns(row, self._declared)
+        if columns and self.declaration:
+            self.declaration.check_class(row, columns)
+        return columns
+
     def _columns_in(self, rows: Sequence[Mapping[str, object]]) -> Mapping[str, ColumnType]:
         if not rows:
             return {}
         columns = dict.fromkeys(chain.from_iterable(rows), ColumnType()) | self._declared
-        _check_columns(columns)
+        check_columns(columns)
         return columns
 
 
@@ -163,15 +177,15 @@ def _annotated_row(provider: Callable[..., object]) -> type | None:
 def _declared_types(types: Mapping[str, str]) -> dict[str, ColumnType]:
     if not isinstance(types, Mapping):
         raise ProgrammingError(f'types is a {type(types).__name__}; pass a dict, such as {{"price": "DOUBLE"}}')
-    _check_columns(types)
+    check_columns(types)
     return {name: declared_type(name, sql_name) for name, sql_name in types.items()}
 
 
-def _columns_of(row: type, declared: Mapping[str, ColumnType]) -> dict[str, ColumnType] | None:
+def _class_columns(row: type, declared: Mapping[str, ColumnType]) -> dict[str, ColumnType] | None:
     fields = published_annotations(row)
     if fields is None:
         return None
-    _check_columns(fields)
+    check_columns(fields)
     if not fields:
         raise ProgrammingError(f"{row.__name__} has no fields; annotate one for each column")
     if unknown := sorted(declared.keys() - fields.keys()):
@@ -183,15 +197,6 @@ def _columns_of(row: type, declared: Mapping[str, ColumnType]) -> dict[str, Colu
         }
     except ProgrammingError as error:
         raise ProgrammingError(f"{row.__name__}: {error}") from None
-
-
-def _check_columns(names: Mapping[str, object]) -> None:
-    if len(names) > COLUMNS_MAX:
-        raise ProgrammingError(f"the table has {len(names)} columns; the limit is {COLUMNS_MAX}")
-    for name in names:
-        check_name("column", name)
-        if name in RESERVED_COLUMNS:
-            raise ProgrammingError(f"the column name {name} is reserved, because Unum adds that column; rename it")
 
 
 def _values(rows: Sequence[Any], column: str) -> list[Any]:

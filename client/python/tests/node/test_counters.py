@@ -1,0 +1,204 @@
+"""The totals of declared counters, and the last push, on a real replica."""
+
+import subprocess
+import threading
+import time
+from typing import NamedTuple
+
+import pytest
+from support import logged, python, sample, select, statuses, total, until
+
+from unum_client import Setting
+
+LOST = "the last push failed, so the counts since the previous push are lost"
+
+
+class Http(NamedTuple):
+    code: int
+    total: int
+
+
+@pytest.fixture
+def counting(new_node, name):
+    """Creates a node that publishes `counts`, a dict from code to total."""
+
+    def create(counts, node_id="a", *, partial=False, **options):
+        def rows() -> list[Http]:
+            return [Http(*item) for item in counts.items()]
+
+        return new_node(node_id, **options).table(name, rows, key=["code"], counters=["total"], partial=partial)
+
+    return create
+
+
+def lease_statuses(client, name):
+    return select(client, "SELECT status FROM publishers WHERE node_type = ?", name)
+
+
+def test_new_key_starts_at_zero(client, name, counting):
+    counts = {200: 100}
+    node = counting(counts).start(wait=30)
+    since = sample(client)
+    counts[500] = 40
+    node.push_now()
+    assert total(client, name, name, since) == (40, False)
+
+
+def test_new_key_of_a_partial_table_does_not_start_at_zero(client, name, counting):
+    counts = {200: 100}
+    node = counting(counts, partial=True).start(wait=30)
+    since = sample(client)
+    counts |= {200: 101, 500: 40}
+    node.push_now()
+    assert total(client, name, name, since) == (1, True)
+
+
+def test_new_node_starts_at_zero(client, name, counting):
+    counting({200: 100}).start(wait=30)
+    since = sample(client)
+    counting({200: 70}, "b").start(wait=30)
+    assert total(client, name, name, since) == (70, False)
+
+
+def test_restarted_node_starts_at_zero(client, name, counting):
+    first = counting({200: 100}).start(wait=30)
+    since = sample(client)
+    first.stop()
+    counting({200: 130}).start(wait=30)
+    assert total(client, name, name, since) == (130, False)
+
+
+def test_counters_without_a_key_are_one_series(client, name, new_node):
+    since, row = sample(client), {"total": 3}
+    with new_node().table(name, lambda: [row], counters=["total"]).start(wait=30):
+        row["total"] = 5
+    assert total(client, name, name, since) == (5, False)
+
+
+@pytest.mark.parametrize("remove_on_stop", [False, True])
+def test_node_that_is_started_again_continues_its_counters(client, name, counting, remove_on_stop):
+    since, counts = sample(client), {200: 0}
+    node = counting(counts, remove_on_stop=remove_on_stop)
+    for number in range(4):
+        with node.start(wait=30):
+            counts[200] += 10
+        if number == 1:
+            sample(client)
+    assert total(client, name, name, since) == (40, False)
+
+
+@pytest.mark.parametrize("start", ["node.start(wait=30)", "node.start()"], ids=["pushed", "short-lived"])
+@pytest.mark.parametrize("ending", ["node.stop()\nos._exit(0)", "with node: pass\nos._exit(0)", ""])
+def test_clean_end_loses_no_count(client, name, prelude, start, ending):
+    program = f"""
+row = {{"total": 0}}
+node = new_node(interval=600, workers=True).table({name!r}, lambda: [row], counters=["total"])
+{start}
+row["total"] = 7
+{ending}
+"""
+    since = sample(client)
+    with python("-c", prelude + program, stderr=subprocess.PIPE) as process:
+        assert process.communicate(timeout=30) == ("", "") and process.returncode == 0
+    assert statuses(client, name) == {}
+    assert total(client, name, name, since) == (7, False)
+
+
+def test_last_push_registers_and_needs_no_new_thread_or_settings(client, name, new_node, prelude):
+    with new_node("other").setting("level", Setting("info")).start(wait=30):
+        client.query(f"SET CONFIG {name} level = 'debug' WAIT")
+    program = f"""
+from unum_client._node.publisher import Publisher
+
+def refuse(_):
+    raise RuntimeError("can't create new thread at interpreter shutdown")
+
+# As if the program ended before the publisher's thread got to run.
+Publisher._run = lambda _: None
+node = new_node().table({name!r}, lambda: [{{"total": 7}}], counters=["total"])
+node.setting("level", Setting("info", on_change=print)).start()
+threading.Thread.start = refuse
+"""
+    with python("-c", prelude + program, stderr=subprocess.PIPE) as process:
+        assert process.communicate(timeout=30) == ("", "")
+    assert select(client, f"SELECT total FROM cluster_{name}") == [(7,)]
+    assert select(client, "SELECT is_first, is_last FROM cluster_table_declarations WHERE node_type = ?", name) == [
+        (True, True)
+    ]
+    assert select(client, "SELECT ip FROM cluster_node_info WHERE node_type = ? AND node_id = 'a'", name) == [
+        ("127.0.0.1",)
+    ]
+    assert lease_statuses(client, name) == [("released",)] * 2
+
+
+def test_provider_that_is_busy_at_the_stop_is_called_again(client, name, new_node):
+    counts, is_reading, may_return = [1], threading.Event(), threading.Event()
+
+    def rows():
+        row = {"total": counts[0]}
+        is_reading.set()
+        may_return.wait(30)
+        return [row]
+
+    node = new_node().table(name, rows, counters=["total"]).start()
+    assert is_reading.wait(30)
+    counts[0] = 2
+    # Later than the publisher's thread waits for it.
+    threading.Timer(1.5, may_return.set).start()
+    node.stop()
+    assert select(client, f"SELECT total FROM cluster_{name}") == [(2,)]
+
+
+def test_last_push_regains_a_lost_lease(client, name, counting):
+    since, counts = sample(client), {200: 1}
+    node = counting(counts).start(wait=30)
+    client.query(f"DROP NODE '{name}/a'")
+    counts[200] = 5
+    node.stop()
+    assert select(client, f"SELECT total FROM cluster_{name}") == [(5,)]
+    assert total(client, name, name, since)[0] == 5
+
+
+@pytest.mark.parametrize("has_counters", [False, True])
+def test_hung_provider_costs_only_its_own_counts(client, name, counting, caplog, has_counters):
+    counts, may_return = {200: 1}, threading.Event()
+
+    def hang():
+        may_return.wait(60)
+        return []
+
+    node = counting(counts, stop_timeout=2).table(f"{name}_hung", hang, counters=["total"] if has_counters else None)
+    node.start(wait=30)
+    counts[200] = 5
+    caplog.clear()
+    began = time.monotonic()
+    node.stop()
+    assert time.monotonic() - began < 2
+    may_return.set()
+    assert select(client, f"SELECT total FROM cluster_{name}") == [(5,)]
+    assert lease_statuses(client, name) == [("released",)]
+    warnings = [line.partition(" within")[0] for line in logged(caplog, name)]
+    assert warnings == [f"node {name}/a: {LOST}: table {name}_hung: the provider has not returned"] * has_counters
+
+
+def test_last_push_does_not_displace_another_publisher(client, name, counting, caplog):
+    counting({200: 1}).start(wait=30)
+    second = counting({200: 2}, stop_timeout=1).start(wait=30)
+    second.stop()
+    second.stop()
+    assert sum(LOST in line for line in logged(caplog, name)) == 1
+    assert select(client, f"SELECT total, status FROM cluster_{name}") == [(1, "up")]
+
+
+def test_node_without_counters_calls_no_provider_at_the_stop(client, name, new_node):
+    calls = []
+    node = new_node().table(name, lambda: calls.append(1) or [{"code": 200}], key=["code"]).start(wait=30)
+    node.stop()
+    assert calls == [1] and lease_statuses(client, name) == [("released",)]
+    assert select(client, "SELECT is_last FROM cluster_table_declarations WHERE node_type = ?", name) == [(False,)]
+
+
+def test_stop_leaves_no_thread(counting):
+    before = set(threading.enumerate())
+    counting({200: 1}).start(wait=30).stop()
+    until(lambda: set(threading.enumerate()) <= before)
