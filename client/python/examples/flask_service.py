@@ -13,10 +13,15 @@ from unum_client import Node, Setting  # +
 app = Flask(__name__)
 visits = Counter(world=0)
 
+
+def visit_rows() -> list[dict[str, object]]:  # +
+    return [{"name": name, "total": total} for name, total in visits.copy().items()]  # +
+
+
 greeting = Setting("Hello", validate=lambda text: len(text) <= 20)  # +
 endpoints = os.environ.get("UNUM_HTTP_ENDPOINTS", "127.0.0.1:7401")  # +
 node = Node(endpoints, "web", "web_1", certs=os.environ.get("UNUM_CERTS"), workers=True)  # +
-node.table("visits", lambda: [{"name": name, "total": total} for name, total in visits.copy().items()])  # +
+node.table("visits", visit_rows, key=["name"], counters=["total"])  # +
 node.setting("greeting", greeting)  # +
 
 

@@ -10,7 +10,7 @@ from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 
 import pytest
-from support import FULL, PACKAGE, assert_nobody_is_paged, python, select, statuses, until
+from support import FULL, PACKAGE, assert_nobody_is_paged, python, sample, select, statuses, total, until
 
 EXAMPLES = PACKAGE / "examples"
 WORKERS = 2
@@ -104,3 +104,46 @@ def test_reload_and_killed_workers_leave_one_node_for_each_worker(client, name, 
 def test_start_in_the_master_is_reported(gunicorn):
     with gunicorn("--preload", more_code="node.start(wait=20)\n") as master:
         until(lambda: "a node was started in gunicorn's master" in master.log())
+
+
+@pytest.mark.parametrize("sample_every", [None, 70], ids=["two samples", "many samples"])
+def test_total_of_recycled_workers_is_exact(client, name, gunicorn, sample_every):
+    since = sample(client)
+    with gunicorn("--preload", "--max-requests", 50) as master:
+        for number in range(1, 501):
+            assert greet(master) == "Hello, ann"
+            if sample_every and number % sample_every == 0:
+                sample(client)
+        # A worker that is signalled while it boots can miss the signal.
+        until(lambda: len(statuses(client, name)) == WORKERS)
+        master.terminate()
+        assert master.wait(60) == 0
+        assert len(booted(master)) >= 10 and "are lost" not in master.log()
+    assert total(client, "visits", name, since) == (500, False)
+
+
+def test_total_of_killed_workers_is_a_lower_bound(client, name, gunicorn):
+    def processes():
+        return set(select(client, "SELECT process FROM cluster_table_declarations WHERE node_type = ?", name))
+
+    def wait_for_workers(ended):
+        return until(lambda: len(now := processes()) == WORKERS and not now & ended and now)
+
+    pushed = "SELECT SUM(total) FROM cluster_visits WHERE node_type = ?"
+    since, requests = sample(client), 0
+    with gunicorn("--preload") as master:
+        running = wait_for_workers(set())
+        for number in range(3):
+            for _ in range(100):
+                assert greet(master) == "Hello, ann"
+            until(lambda: select(client, pushed, name) == [(100,)])
+            for _ in range(20):
+                assert greet(master) == "Hello, ann"
+            requests += 120
+            for pid in booted(master)[-WORKERS:]:
+                os.kill(pid, signal.SIGKILL)
+            running = wait_for_workers(running)
+            if number == 0:
+                sample(client)
+        counted, is_lower_bound = total(client, "visits", name, since)
+    assert 300 <= counted <= requests and is_lower_bound
