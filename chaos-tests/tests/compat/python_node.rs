@@ -51,6 +51,12 @@ async fn survives_crashes_and_forks() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
+async fn declared_counters_lose_no_counts() -> anyhow::Result<()> {
+    run_over_tls(&["test_declarations.py", "test_counters.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn settings_survive_deploys() -> anyhow::Result<()> {
     run_over_tls(&["test_deploys.py"]).await
 }
