@@ -143,8 +143,8 @@ def test_provider_that_is_busy_at_the_stop_is_called_again(client, name, new_nod
     node = new_node().table(name, rows, counters=["total"]).start()
     assert is_reading.wait(30)
     counts[0] = 2
-    # Later than the publisher's thread waits for it.
-    threading.Timer(1.5, may_return.set).start()
+    # After the quarter of the stop timeout in which the push in progress may finish.
+    threading.Timer(3, may_return.set).start()
     node.stop()
     assert select(client, f"SELECT total FROM cluster_{name}") == [(2,)]
 
