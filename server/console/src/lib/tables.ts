@@ -72,6 +72,31 @@ export const customFirst = <Row extends { table_name: string; kind?: string }>(r
     (a, b) => Number(a.kind === 'built-in') - Number(b.kind === 'built-in') || a.table_name.localeCompare(b.table_name),
   );
 
+/** A row of `information_schema.table_options`. The first three are NULL if the table is only reserved. */
+export interface TableOptions {
+  key_columns: string | null;
+  counter_columns: string | null;
+  keys_from: 'program' | 'statement' | null;
+  reserved_for: string | null;
+}
+
+export const splitNames = (names: string | null) => (names ? names.split(',') : []);
+
+/** The facts that a table's page lists, by their labels. */
+export function describeOptions(options: TableOptions): [string, string][] {
+  const listed = (names: string | null) => splitNames(names).join(', ');
+  const facts: [string, string][] = [];
+  if (options.keys_from !== null) {
+    facts.push(
+      ['Key', listed(options.key_columns) || 'None (one row per node)'],
+      ['Counters', listed(options.counter_columns) || 'None'],
+      ['Declared by', options.keys_from === 'program' ? 'A program' : 'ALTER TABLE'],
+    );
+  }
+  if (options.reserved_for) facts.push(['Reserved for', listed(options.reserved_for)]);
+  return facts;
+}
+
 export interface SeriesRow {
   bucket: string;
   time: string;

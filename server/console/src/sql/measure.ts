@@ -57,7 +57,9 @@ function seriesName(measure: Measure): Sql {
   const parts = measure.by.map((name) => {
     if (name === BY_TYPE) return sql`t.node_type`;
     if (name === BY_NODE) return sql`CONCAT(t.node_type, '/', t.node_id)`;
-    return sql`COALESCE(NULLIF(LEFT(CAST(${pushed(measure, name)} AS CHAR), ${SERIES_NAME_CHARS_MAX}), ''), '(none)')`;
+    const isBinary = measure.columns.some((column) => column.name === name && column.type === 'BLOB');
+    const text = isBinary ? sql`LOWER(HEX(${pushed(measure, name)}))` : sql`CAST(${pushed(measure, name)} AS CHAR)`;
+    return sql`COALESCE(NULLIF(LEFT(${text}, ${SERIES_NAME_CHARS_MAX}), ''), '(none)')`;
   });
   return parts.length > 0 ? sql`CONCAT_WS(' · ', ${joined(parts)})` : sql`'All rows'`;
 }

@@ -1,6 +1,13 @@
 // Which nodes push which tables, how current they are, and why not. No query here reads a pushed row.
 
-import { customFirst, withProblems, type NodeTable, type Problem, type TableSummary } from '../lib/tables';
+import {
+  customFirst,
+  withProblems,
+  type NodeTable,
+  type Problem,
+  type TableOptions,
+  type TableSummary,
+} from '../lib/tables';
 import { nodeCondition } from '../sql/nodes';
 import { historyOf } from '../sql/pushed';
 import { onlyIf, sql, type Sql } from '../sql/template';
@@ -88,6 +95,12 @@ export function useTypesOfTable(table: string, isNeeded: boolean): string[] {
   );
   return answer?.rows.map((row) => row.node_type) ?? [];
 }
+
+/** Returns no row if the table has no options, or if the user may not read the columns that they name. */
+export const useTableOptions = (table: string) =>
+  useQuery<TableOptions>(sql`
+SELECT key_columns, counter_columns, keys_from, reserved_for
+FROM information_schema.table_options WHERE table_name = ${table}`);
 
 /** The nodes of one table at the selected time, or only `node`. */
 export function useNodesOfTable(table: string, node?: string): NodeTables {

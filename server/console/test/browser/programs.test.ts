@@ -92,7 +92,7 @@ test('a stale table shows its cause, and its line ends', async () => {
     'SELECT MAX(sample_id) AS id, UNIX_TIMESTAMP(MAX(sampled_at)) AS s FROM information_schema.history_samples',
   );
   const range = { first: sql`1`, last: sql`${Number(samples?.id)}`, step: sql`1` };
-  const choice = { column: 'value', by: [], isRate: false, key: [] };
+  const choice = { column: 'value', by: [], isRate: false, key: [], startsAtZero: false, labels: [] };
   for (const nodes of ['web/web_1', '']) {
     const query = seriesValues({ ...choice, table: 'jobs', columns: [], nodes, aggregate: 'sum', range }, []);
     const values = (await tab.query(`${query.text} ORDER BY bucket`)).map((row) => row.value);

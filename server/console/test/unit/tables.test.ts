@@ -2,8 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { choose, guessRoles } from '../../src/lib/measure';
-import { byBucket, isOutdated, ownColumns, stateOf, summaryState, withProblems } from '../../src/lib/tables';
+import { choose, rolesOf } from '../../src/lib/measure';
+import {
+  byBucket,
+  describeOptions,
+  isOutdated,
+  ownColumns,
+  stateOf,
+  summaryState,
+  withProblems,
+  type TableOptions,
+} from '../../src/lib/tables';
 import { historyName } from '../../src/sql/measure';
 import { containsText, orderBy } from '../../src/sql/tables';
 
@@ -70,22 +79,80 @@ test('a column that history also adds gets the first free name', () => {
 const HTTP = [...columns('route'), ...['code', 'active', 'requests'].map((name) => ({ name, type: 'BIGINT' }))];
 const UNSET = { column: '', by: '', rate: '', key: '' };
 
+const DECLARED: TableOptions = {
+  key_columns: 'route,code',
+  counter_columns: 'requests',
+  keys_from: 'program',
+  reserved_for: null,
+};
+const RESERVED: TableOptions = {
+  key_columns: null,
+  counter_columns: null,
+  keys_from: null,
+  reserved_for: 'web,worker',
+};
+
+const chosen = (params: Partial<typeof UNSET>, options?: TableOptions, all = HTTP) =>
+  choose({ ...UNSET, ...params }, all, rolesOf(all, options));
+
 test("a table's key and counters supply the chart's defaults", () => {
-  const roles = { key: ['route', 'code'], counters: ['requests'] };
-  assert.deepEqual(choose(UNSET, HTTP, roles), { column: 'requests', by: ['route'], isRate: true, key: roles.key });
-  assert.equal(choose({ ...UNSET, column: 'active' }, HTTP, roles).isRate, false);
-  assert.equal(choose({ ...UNSET, rate: 'off' }, HTTP, roles).isRate, false);
-  assert.deepEqual(choose({ ...UNSET, by: 'All' }, HTTP, roles).by, []);
+  const key = ['route', 'code'];
+  assert.deepEqual(chosen({}, DECLARED), {
+    column: 'requests',
+    by: key,
+    isRate: true,
+    key,
+    startsAtZero: true,
+    labels: key,
+  });
+  assert.equal(chosen({ column: 'active' }, DECLARED).isRate, false);
+  assert.equal(chosen({ rate: 'off' }, DECLARED).isRate, false);
+  assert.deepEqual(chosen({ by: 'All' }, DECLARED).by, []);
+});
+
+test('the key is guessed only if none is stored, not even an empty one', () => {
+  const guess = { key: ['route'], counters: [], source: 'guess' };
+  assert.deepEqual([rolesOf(HTTP), rolesOf(HTTP, RESERVED)], [guess, guess]);
+  assert.deepEqual(rolesOf(HTTP, { ...DECLARED, key_columns: '' }).key, []);
+});
+
+test('a stored key has the columns that exist, whatever their type', () => {
+  const all = [...HTTP, { name: 'le', type: 'DOUBLE' }];
+  for (const keys_from of ['program', 'statement'] as const) {
+    const options = { ...DECLARED, key_columns: 'le,gone,route', counter_columns: 'lost,requests', keys_from };
+    const { column, key } = chosen({}, options, all);
+    assert.deepEqual([column, key], ['requests', ['le', 'route']]);
+  }
+});
+
+test("the URL cannot change the key of a program's counter, but that of any other rate", () => {
+  const params = { by: 'Type,active', key: 'route' };
+  const declared = chosen(params, DECLARED);
+  assert.deepEqual([declared.by, declared.key], [['Type'], ['route', 'code']]);
+  const named = chosen(params, { ...DECLARED, keys_from: 'statement' });
+  assert.deepEqual([named.by, named.key, named.startsAtZero], [['Type', 'active'], ['route', 'active'], false]);
+  const gauge = chosen({ column: 'active', rate: 'on', key: 'route', by: 'All' }, DECLARED);
+  assert.deepEqual([gauge.key, gauge.startsAtZero], [['route'], false]);
 });
 
 test('the key of a rate has the grouped columns, and neither the counter nor unknown ones', () => {
-  const params = { column: 'requests', by: 'Node,code,gone,requests,code', rate: 'on', key: 'gone' };
-  assert.deepEqual(choose(params, HTTP, guessRoles(HTTP)), {
-    column: 'requests',
-    by: ['Node', 'code'],
-    isRate: true,
-    key: ['route', 'code'],
-  });
+  const { by, key } = chosen({ column: 'requests', by: 'Node,code,gone,requests,code', rate: 'on', key: 'gone' });
+  assert.deepEqual(
+    [by, key],
+    [
+      ['Node', 'code'],
+      ['route', 'code'],
+    ],
+  );
+});
+
+test('an empty key is described, and an absent one is not', () => {
+  assert.deepEqual(describeOptions(RESERVED), [['Reserved for', 'web, worker']]);
+  assert.deepEqual(describeOptions({ ...DECLARED, key_columns: '', keys_from: 'statement' }), [
+    ['Key', 'None (one row per node)'],
+    ['Counters', 'requests'],
+    ['Declared by', 'ALTER TABLE'],
+  ]);
 });
 
 test('a bucket has one time, and no value for an absent series', () => {

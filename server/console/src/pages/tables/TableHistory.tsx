@@ -4,7 +4,7 @@ import { isNumeric, type ResultColumn } from '../../api/query';
 import { Segmented } from '../../components/inputs';
 import { SERIES_MAX } from '../../components/plot';
 import { formatNumber } from '../../lib/format';
-import { BY_NODE, BY_TYPE, choose, formatColumns, guessRoles, labelColumns } from '../../lib/measure';
+import { BY_NODE, BY_TYPE, choose, formatColumns, type Roles } from '../../lib/measure';
 import { byBucket, type SeriesRow } from '../../lib/tables';
 import { HistoryChart } from '../../panels/HistoryChart';
 import { duplicateKey, largestSeries, readsPeaks, seriesValues, type Measure } from '../../sql/measure';
@@ -52,8 +52,16 @@ function caveats(measure: Measure, total: number): string {
   const notes = [];
   if (total > SERIES_MAX) notes.push(`Only the ${SERIES_MAX} largest of ${formatNumber(total)} series are drawn.`);
   if (!readsPeaks(measure)) notes.push('A node counts only while its table is current.');
-  if (measure.isRate) notes.push('A rate can be too low where a node or row starts, restarts or ends.');
+  if (measure.isRate && !measure.startsAtZero)
+    notes.push('A rate can be too low where a node or row starts, restarts or ends.');
   return notes.join(' ');
+}
+
+function describeDuplicates({ startsAtZero }: Measure): string {
+  const remedy = startsAtZero
+    ? 'The program must declare a key that tells them apart.'
+    : 'Add the columns that tell them apart to the row key.';
+  return `Some rows of a node have the same key, so their rates are missing. ${remedy}`;
 }
 
 interface Props {
@@ -62,9 +70,10 @@ interface Props {
   node?: string;
   /** The pushed columns, of which at least one is numeric. */
   columns: ResultColumn[];
+  roles: Roles;
 }
 
-export function TableHistory({ table, node, columns }: Props) {
+export function TableHistory({ table, node, columns, roles }: Props) {
   const [column, setColumn] = useParam('column');
   const [by, setBy] = useParam('by');
   const [rate, setRate] = useParam('rate');
@@ -72,14 +81,14 @@ export function TableHistory({ table, node, columns }: Props) {
   const [type, setType] = useParam('type');
   const [aggregate, setAggregate] = useChoice('aggregate', AGGREGATES, 'sum');
   const range = useSampleRange();
-  const choice = choose({ column, by, rate, key }, columns, guessRoles(columns));
+  const choice = choose({ column, by, rate, key }, columns, roles);
   const measure: Measure = { ...choice, table, columns, nodes: node ?? type, aggregate, range };
 
   const { query, extras, names, total } = useSeries(measure);
   const rows = useTime().table(table);
   const duplicates = useQuery(onlyIf(choice.isRate, duplicateKey(measure, rows)), { pollMs: KEY_POLL_MS });
   const types = useTypesOfTable(table, !node);
-  const labels = labelColumns(columns, choice.column);
+  const { labels } = choice;
   const controls = (
     <>
       <div role="group" aria-label="Measure">
@@ -107,7 +116,7 @@ export function TableHistory({ table, node, columns }: Props) {
         chosen={choice.by}
         onChange={(chosen) => setBy(formatColumns(chosen))}
       />
-      {choice.isRate && (
+      {choice.isRate && !choice.startsAtZero && (
         <ColumnPicker
           label="Row key"
           offered={labels}
@@ -127,10 +136,7 @@ export function TableHistory({ table, node, columns }: Props) {
       query={query}
       extras={[...extras, duplicates]}
       lines={Object.fromEntries(names.map((name) => [name, (row: Row) => row.values.get(name)]))}
-      note={
-        Boolean(duplicates.answer?.rows.length) &&
-        'Some rows of a node have the same key, so their rates are missing. Add the columns that tell them apart to the row key.'
-      }
+      note={Boolean(duplicates.answer?.rows.length) && describeDuplicates(measure)}
       footnote={caveats(measure, total)}
       empty={
         choice.isRate
