@@ -10,7 +10,7 @@ import { createPlot, heightPx, plotData, seriesColor, totals, type Area, type Pl
 const NAME_CHARS_SHOWN = 72;
 
 export function TimeChart(props: PlotProps & { label: string }) {
-  const { label, data, format = formatNumber, isStacked, limit } = props;
+  const { label, data, format = formatNumber, isStacked, limit, inexact } = props;
   const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>();
   const latest = useRef(props);
@@ -40,6 +40,9 @@ export function TimeChart(props: PlotProps & { label: string }) {
     if (hovered !== null) return values[hovered] ?? null;
     return values.reduce<number | null>((peak, value) => (value == null ? peak : Math.max(peak ?? value, value)), null);
   };
+  // The highest value is uncertain if any value is.
+  const sign = (inexactAt: number[] = []) =>
+    inexact && inexactAt.some((at) => hovered === null || at === hovered) ? `${inexact.sign} ` : '';
   return (
     <figure class="chart">
       <div class="plot-frame">
@@ -53,13 +56,19 @@ export function TimeChart(props: PlotProps & { label: string }) {
             Total <b>{format(figure(totals(data)))}</b>
           </span>
         )}
-        {data.series.map(({ name, values, link }, index) => (
+        {data.series.map(({ name, values, inexactAt, link }, index) => (
           <span key={name} class="legend" title={name}>
             <i style={{ background: seriesColor(data, index) }} />
             <bdi>{link ? <a href={link}>{shorten(name, NAME_CHARS_SHOWN)}</a> : shorten(name, NAME_CHARS_SHOWN)}</bdi>
-            <b>{format(figure(values))}</b>
+            <b>{sign(inexactAt) + format(figure(values))}</b>
           </span>
         ))}
+        {inexact && data.series.some(({ inexactAt }) => inexactAt) && (
+          <span class="legend muted">
+            <i class="ring" />
+            {inexact.name}
+          </span>
+        )}
         {limit && (
           <span class="legend" title={limit.name}>
             <i class="limit" />

@@ -10,6 +10,8 @@ export const SERIES_MAX = COLORS.length;
 /** A limit of more than this many times the highest value would flatten the chart, so only the legend has it. */
 const LIMIT_FACTOR_MAX = 4;
 
+const RING_RADIUS_PX = 3.5;
+
 /** A shorter drag is a click or a tap. */
 const DRAG_PX_MIN = 8;
 
@@ -36,6 +38,8 @@ export interface PlotProps {
   /** The least upper end of the value axis. */
   max?: number;
   limit?: { name: string; value: number };
+  /** Explains the values that are not exact. The sign precedes their figures. */
+  inexact?: { sign: string; name: string };
   /** Called when the user drags across the chart. */
   onSelect?: (fromMs: number, toMs: number) => void;
 }
@@ -98,6 +102,29 @@ function drawStack(plot: uPlot, data: ChartData): void {
   }
 }
 
+/** Draws a hollow ring around each value that is not exact. */
+function drawRings(plot: uPlot, data: ChartData): void {
+  const { ctx } = plot;
+  ctx.save();
+  ctx.lineWidth = 1.5 * uPlot.pxRatio;
+  ctx.fillStyle = 'black';
+  data.series.forEach(({ values, inexactAt = [] }, index) => {
+    ctx.strokeStyle = seriesColor(data, index);
+    for (const at of inexactAt) {
+      const x = plot.valToPos(data.timesMs[at] ?? 0, 'x', true);
+      const y = plot.valToPos(values[at] ?? 0, 'y', true);
+      ctx.beginPath();
+      ctx.arc(x, y, RING_RADIUS_PX * uPlot.pxRatio, 0, 2 * Math.PI);
+      // Erasing shows the card's background in either theme.
+      ctx.globalCompositeOperation = 'destination-out';
+      ctx.fill();
+      ctx.globalCompositeOperation = 'source-over';
+      ctx.stroke();
+    }
+  });
+  ctx.restore();
+}
+
 function draw(plot: uPlot, { data, isStacked, limit }: PlotProps, color: string): void {
   const { ctx, bbox } = plot;
   ctx.save();
@@ -116,6 +143,7 @@ function draw(plot: uPlot, { data, isStacked, limit }: PlotProps, color: string)
     ctx.stroke();
   }
   ctx.restore();
+  drawRings(plot, data);
 }
 
 /** Widens a dragged period to whole points, so that it always contains an interval. */

@@ -8,12 +8,20 @@ export interface Point {
   timeMs: number;
   series: string;
   value: number | null;
+  isInexact?: boolean;
 }
 
 export interface ChartData {
   timesMs: number[];
-  /** One value per time. The line breaks at `null`, and passes over `undefined`. */
-  series: { name: string; values: (number | null | undefined)[]; color?: string; link?: string }[];
+  series: {
+    name: string;
+    /** One value per time. The line breaks at `null`, and passes over `undefined`. */
+    values: (number | null | undefined)[];
+    /** The indexes of the values that are not exact, if there are any. */
+    inexactAt?: number[];
+    color?: string;
+    link?: string;
+  }[];
   /** In a stacked chart of averages, the least peak of each step. */
   peaks?: number[];
 }
@@ -28,10 +36,16 @@ export function alignPoints(points: Point[], gapMs = Infinity): ChartData {
       values.set(timeMs, value);
       previousMs = timeMs;
     }
-    return { name, values };
+    const inexact = own.filter(({ isInexact, timeMs }) => isInexact && values.get(timeMs) !== null);
+    return { name, values, inexactMs: new Set(inexact.map(({ timeMs }) => timeMs)) };
   });
   const timesMs = [...new Set(lines.flatMap((line) => [...line.values.keys()]))].sort((a, b) => a - b);
-  return { timesMs, series: lines.map(({ name, values }) => ({ name, values: timesMs.map((at) => values.get(at)) })) };
+  const series = lines.map(({ name, values, inexactMs }) => ({
+    name,
+    values: timesMs.map((at) => values.get(at)),
+    ...(inexactMs.size > 0 && { inexactAt: timesMs.flatMap((at, index) => (inexactMs.has(at) ? index : [])) }),
+  }));
+  return { timesMs, series };
 }
 
 /** Interrupts every line at the given times. */

@@ -105,10 +105,18 @@ export interface SeriesRow {
   value: number | null;
 }
 
+export interface SeriesBucket {
+  time: string;
+  values: Map<string | null, number | null>;
+  /** The series whose values lack some counts. */
+  incomplete: Set<string>;
+}
+
 /** Returns one row per bucket, so that a line breaks where its series is absent. */
-export function byBucket(rows: SeriesRow[]): { time: string; values: Map<string | null, number | null> }[] {
+export function byBucket(rows: SeriesRow[]): SeriesBucket[] {
   return [...groupBy(rows, (row) => row.bucket).values()].map((own) => ({
     time: own.reduce((latest, { time }) => (time > latest ? time : latest), ''),
     values: new Map(own.map((row) => [row.series, row.value])),
+    incomplete: new Set(),
   }));
 }

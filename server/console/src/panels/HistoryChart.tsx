@@ -32,6 +32,8 @@ interface Props<Row>
   query: QueryState<Row>;
   table?: string;
   empty?: string;
+  isInexact?: (row: Row, line: string) => boolean;
+  inexact?: PlotProps['inexact'];
 }
 
 export const linesWithData = <Row,>({ lines }: LineChart<Row>, rows: Row[] = []) =>
@@ -39,7 +41,7 @@ export const linesWithData = <Row,>({ lines }: LineChart<Row>, rows: Row[] = [])
 
 export function HistoryChart<Row extends Bucket>(props: Props<Row>) {
   const { title, subtitle, query, table, empty = 'No data in this range.', format, max, limit } = props;
-  const { tools, controls, note, extras, footnote } = props;
+  const { tools, controls, note, extras, footnote, isInexact, inexact } = props;
   const range = useSampleRange();
   const { gapsMs } = useScope();
   return (
@@ -54,12 +56,22 @@ export function HistoryChart<Row extends Bucket>(props: Props<Row>) {
     >
       {(rows) => {
         const points = linesWithData(props, rows).flatMap(([series, value]) =>
-          rows.map((row) => ({ timeMs: parseTime(row.time), series, value: toNumber(value(row)) })),
+          rows.map((row) => ({
+            timeMs: parseTime(row.time),
+            series,
+            value: toNumber(value(row)),
+            isInexact: isInexact?.(row, series),
+          })),
         );
         if (points.length === 0) return <Empty>{empty}</Empty>;
         const data = alignPoints(breakLines(points, gapsMs), range.stepMs * GAP_BUCKETS);
         return (
-          <TimeChart label={title} spanMs={range.spanMs} onSelect={selectRange} {...{ data, format, max, limit }} />
+          <TimeChart
+            label={title}
+            spanMs={range.spanMs}
+            onSelect={selectRange}
+            {...{ data, format, max, limit, inexact }}
+          />
         );
       }}
     </Panel>

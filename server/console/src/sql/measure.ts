@@ -2,12 +2,18 @@
 
 import type { ResultColumn } from '../api/query';
 import { BY_NODE, BY_TYPE, type Choice } from '../lib/measure';
+import type { Series } from '../lib/rates';
 import { nodeCondition } from './nodes';
 import { historyOf, historyTable } from './pushed';
 import { identifier, joined, list, sql, transient, type Sql } from './template';
 
 /** A series is named by this many characters of each value. */
 const SERIES_NAME_CHARS_MAX = 200;
+
+/** The only series of a chart without groups. */
+export const ALL_ROWS: Series = { series: 'All rows', origin: '' };
+
+const NODE_NAME = sql`CONCAT(t.node_type, '/', t.node_id)`;
 
 const FUNCTIONS = { sum: sql`SUM`, average: sql`AVG`, maximum: sql`MAX` };
 
@@ -56,19 +62,33 @@ const pushed = ({ columns, isRate }: Measure, column: string) =>
 function seriesName(measure: Measure): Sql {
   const parts = measure.by.map((name) => {
     if (name === BY_TYPE) return sql`t.node_type`;
-    if (name === BY_NODE) return sql`CONCAT(t.node_type, '/', t.node_id)`;
+    if (name === BY_NODE) return NODE_NAME;
     const isBinary = measure.columns.some((column) => column.name === name && column.type === 'BLOB');
     const text = isBinary ? sql`LOWER(HEX(${pushed(measure, name)}))` : sql`CAST(${pushed(measure, name)} AS CHAR)`;
     return sql`COALESCE(NULLIF(LEFT(${text}, ${SERIES_NAME_CHARS_MAX}), ''), '(none)')`;
   });
-  return parts.length > 0 ? sql`CONCAT_WS(' · ', ${joined(parts)})` : sql`'All rows'`;
+  return parts.length > 0 ? sql`CONCAT_WS(' · ', ${joined(parts)})` : sql`${ALL_ROWS.series}`;
+}
+
+function originName({ by }: Measure): Sql {
+  if (by.includes(BY_NODE)) return NODE_NAME;
+  return by.includes(BY_TYPE) ? sql`t.node_type` : sql`''`;
+}
+
+/** Matches the row of NULLs that stands for a process that crashed before it had any rows. */
+function hasUnknownKey(measure: Measure): Sql {
+  if (measure.key.length === 0) return sql`FALSE`;
+  const names = [...measure.key, measure.column];
+  return names.reduce((all, name) => sql`${all} AND ${pushed(measure, name)} IS NULL`, sql`t.is_lower_bound`);
 }
 
 /** Renames the user's columns first, so that none can be mistaken for an alias. */
 function ratePoints(measure: Measure, step: Sql): Sql {
   const { table, column, key, range } = measure;
   return sql`(
-  SELECT t.sample_id, t.sampled_at, ${seriesName(measure)} AS series, ${pushed(measure, column)} AS value
+  SELECT t.sample_id, t.bucket AS started_at, t.sampled_at, ${originName(measure)} AS origin,
+    ${seriesName(measure)} AS series, ${pushed(measure, column)} AS value,
+    t.is_lower_bound, ${hasUnknownKey(measure)} AS has_unknown_key
   FROM rates(${historyOf(table)}, ${range.first}, ${range.last}, ${step}, ${key.join(', ')}, ${column}) t
   WHERE ${onNodes(measure)}
 ) p`;
@@ -90,28 +110,37 @@ function valuePoints(measure: Measure): Sql {
 
 /** The largest series, each with the number of all series. */
 export const largestSeries = (measure: Measure, limit: number) => sql`
-SELECT series, COUNT(*) OVER () AS total FROM (
-  SELECT series, ${FUNCTIONS[measure.aggregate]}(value) AS size
+SELECT series, origin, COUNT(*) OVER () AS total FROM (
+  SELECT series, ${measure.isRate ? sql`MIN(origin)` : sql`''`} AS origin, ${FUNCTIONS[measure.aggregate]}(value) AS size
   FROM ${measure.isRate ? ratePoints(measure, sql`NULL`) : valuePoints(measure)}
   WHERE value IS NOT NULL GROUP BY series
 ) s ORDER BY size DESC, series LIMIT ${limit}`;
 
+function isAmong(field: keyof Series, drawn: Series[], { by }: Measure): Sql {
+  const names = [...new Set(drawn.map((own) => own[field]))].sort();
+  return by.length > 0 ? sql`${identifier(field)} IN (${transient(list(names))})` : sql`TRUE`;
+}
+
+/** The rate of each drawn series in each bucket, and one row for the rest of its origin. */
+export const seriesRates = (measure: Measure, drawn: Series[]) => sql`
+SELECT sample_id AS bucket, MAX(started_at) AS started_at, MAX(sampled_at) AS time, origin, drawn AS series,
+  ${FUNCTIONS[measure.aggregate]}(value) AS value,
+  MAX(is_lower_bound) AS is_lower_bound, MAX(has_unknown_key) AS has_unknown_key
+FROM (
+  SELECT *, IF(${isAmong('series', drawn, measure)} AND NOT has_unknown_key, series, NULL) AS drawn
+  FROM ${ratePoints(measure, measure.range.step)}
+  WHERE ${isAmong('origin', drawn, measure)} AND sample_id IS NOT NULL
+) d GROUP BY sample_id, origin, drawn`;
+
 /** The value of each series in each bucket. A bucket without any has a row too, so that the lines break there. */
-export function seriesValues(measure: Measure, names: string[]): Sql {
-  const { aggregate, by, range } = measure;
-  const isDrawn = by.length > 0 ? sql`series IN (${transient(list(names))})` : sql`TRUE`;
-  if (measure.isRate) {
-    return sql`
-SELECT sample_id AS bucket, MAX(sampled_at) AS time, series, ${FUNCTIONS[aggregate]}(value) AS value
-FROM ${ratePoints(measure, range.step)}
-WHERE ${isDrawn} AND sample_id IS NOT NULL GROUP BY sample_id, series`;
-  }
+export function seriesValues(measure: Measure, drawn: Series[]): Sql {
+  const { aggregate, range } = measure;
   return sql`
 SELECT (s.sample_id - 1) DIV ${range.step} AS bucket, MAX(s.sampled_at) AS time, v.series, MAX(v.combined) AS value
 FROM information_schema.history_samples s
 LEFT JOIN (
   SELECT sample_id, series, ${FUNCTIONS[aggregate]}(value) AS combined FROM ${valuePoints(measure)}
-  WHERE ${isDrawn} GROUP BY sample_id, series
+  WHERE ${isAmong('series', drawn, measure)} GROUP BY sample_id, series
 ) v ON v.sample_id = s.sample_id
 WHERE s.sample_id BETWEEN ${range.first} AND ${range.last}
 GROUP BY bucket, v.series`;

@@ -52,6 +52,18 @@ test('a line breaks at a gap, but not at the times of other lines', () => {
   assert.deepEqual(series[0]?.values, [1, undefined, 1, null, 1]);
 });
 
+test('an inexact point keeps its mark among the times of other lines, unless it has no value', () => {
+  const { series } = alignPoints([
+    { series: 'a', timeMs: 2, value: 5, isInexact: true },
+    { series: 'b', timeMs: 1, value: null, isInexact: true },
+    { series: 'a', timeMs: 3, value: 6 },
+  ]);
+  assert.deepEqual(
+    series.map(({ inexactAt }) => inexactAt),
+    [[1], undefined],
+  );
+});
+
 test("a node's page keeps its own warnings and general ones, each once", () => {
   const kept = [
     { code: 'history_incomplete', message: 'history has a gap' },

@@ -5,9 +5,18 @@ import { Segmented } from '../../components/inputs';
 import { SERIES_MAX } from '../../components/plot';
 import { formatNumber } from '../../lib/format';
 import { BY_NODE, BY_TYPE, choose, formatColumns, type Roles } from '../../lib/measure';
-import { byBucket, type SeriesRow } from '../../lib/tables';
+import { rateBuckets, type RateRow, type Series } from '../../lib/rates';
+import { byBucket, type SeriesBucket, type SeriesRow } from '../../lib/tables';
 import { HistoryChart } from '../../panels/HistoryChart';
-import { duplicateKey, largestSeries, readsPeaks, seriesValues, type Measure } from '../../sql/measure';
+import {
+  ALL_ROWS,
+  duplicateKey,
+  largestSeries,
+  readsPeaks,
+  seriesRates,
+  seriesValues,
+  type Measure,
+} from '../../sql/measure';
 import { onlyIf } from '../../sql/template';
 import { useChoice, useParam } from '../../state/route';
 import { useSampleRange, type SampleRange } from '../../state/sampleRange';
@@ -19,22 +28,29 @@ import { ColumnPicker } from './ColumnPicker';
 const AGGREGATES = { sum: 'Sum', average: 'Average', maximum: 'Maximum' };
 const UNITS = { off: 'Value', on: 'Per second' };
 
+const LOWER_BOUND = { sign: '≥', name: 'Lower bound: some counts are missing' };
+
+/** An average omits the rows without a rate, so it can be too high as well. */
+const ESTIMATE = { sign: '≈', name: 'Estimate: some counts are missing' };
+
 /** The check for duplicate keys reads all rows, and its result rarely changes. */
 const KEY_POLL_MS = 60_000;
-
-type Row = ReturnType<typeof byBucket>[number];
 
 /** The largest series of a measure, with one row per bucket. */
 function useSeries(measure: Measure) {
   const isGrouped = measure.by.length > 0;
-  const ranking = useQuery<{ series: string; total: string }>(onlyIf(isGrouped, largestSeries(measure, SERIES_MAX)));
+  const ranking = useQuery<Series & { total: string }>(onlyIf(isGrouped, largestSeries(measure, SERIES_MAX)));
   const ranked = ranking.answer?.rows ?? [];
-  const isReady = !isGrouped || ranked.length > 0;
-  const values = useQuery<SeriesRow>(onlyIf(isReady, seriesValues(measure, ranked.map((row) => row.series).sort())));
-  const main = isReady ? values : ranking;
-  const rows = values.answer?.rows ?? [];
+  const drawn = isGrouped ? ranked : [ALL_ROWS];
+  const isReady = drawn.length > 0;
+  const values = useQuery<SeriesRow>(onlyIf(isReady && !measure.isRate, seriesValues(measure, drawn)));
+  const rates = useQuery<RateRow>(onlyIf(isReady && measure.isRate, seriesRates(measure, drawn)));
+  const points = measure.isRate ? rates : values;
+  const main = isReady ? points : ranking;
+  const rows: SeriesRow[] = points.answer?.rows ?? [];
+  const buckets = rates.answer ? rateBuckets(rates.answer.rows, drawn, measure.startsAtZero) : byBucket(rows);
   return {
-    query: { ...main, answer: main.answer && { ...main.answer, rows: byBucket(rows) } },
+    query: { ...main, answer: main.answer && { ...main.answer, rows: buckets } },
     extras: isGrouped && isReady ? [ranking] : [],
     names: [...new Set(rows.flatMap((row) => row.series ?? []))].sort(),
     total: Number(ranked[0]?.total ?? 0),
@@ -54,6 +70,8 @@ function caveats(measure: Measure, total: number): string {
   if (!readsPeaks(measure)) notes.push('A node counts only while its table is current.');
   if (measure.isRate && !measure.startsAtZero)
     notes.push('A rate can be too low where a node or row starts, restarts or ends.');
+  if (measure.startsAtZero && measure.aggregate !== 'sum')
+    notes.push('A node that ran for part of a step has a lower rate in it, so this chart can dip in a deploy.');
   return notes.join(' ');
 }
 
@@ -128,14 +146,16 @@ export function TableHistory({ table, node, columns, roles }: Props) {
     </>
   );
   return (
-    <HistoryChart<Row>
+    <HistoryChart<SeriesBucket>
       title="History"
       subtitle={describePoints(measure, range)}
       tools={<Segmented label="Show" options={UNITS} value={choice.isRate ? 'on' : 'off'} onChange={setRate} />}
       controls={controls}
       query={query}
       extras={[...extras, duplicates]}
-      lines={Object.fromEntries(names.map((name) => [name, (row: Row) => row.values.get(name)]))}
+      lines={Object.fromEntries(names.map((name) => [name, (row: SeriesBucket) => row.values.get(name)]))}
+      isInexact={(row, name) => row.incomplete.has(name)}
+      inexact={aggregate === 'average' ? ESTIMATE : LOWER_BOUND}
       note={Boolean(duplicates.answer?.rows.length) && describeDuplicates(measure)}
       footnote={caveats(measure, total)}
       empty={
