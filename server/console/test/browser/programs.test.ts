@@ -8,7 +8,7 @@ import { seriesValues } from '../../src/sql/measure';
 import { sql } from '../../src/sql/template';
 import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
-import { publishSetting, register } from './publisher';
+import { publishSetting, register, startCounting } from './publisher';
 import { button, sees, Tab } from './tab';
 
 const [url = '', password = '', hostile = ''] = process.argv.slice(2);
@@ -227,12 +227,51 @@ test('a table that appears later is charted across nodes, and its counter as a r
   const [pushes] = await tab.query(`SELECT TIMESTAMPDIFF(MICROSECOND, MIN(collected_at), MAX(collected_at)) AS us
     FROM history.http WHERE node_id = 'edge_2'`);
   await sees(history.locator('figcaption'), `edge/edge_2${formatNumber(1200 / (Number(pushes?.us) / 1e6))}`);
+  assert.equal(await tab.panel('Options').count(), 0);
+});
+
+test('declared counters are charted as rates across a deploy, and a crash gives a lower bound', async () => {
+  const declared = { table_name: 'calls', key_columns: 'route,code', counter_columns: 'requests' };
+  const start = (id: string) => startCounting(tab, `rpc/${id}`, declared);
+  const calls = (requests: number) => ({ route: hostile, code: 200, busy: 1, requests });
+  const old = await start('old');
+  await old.push([calls(0)]);
+  await tab.query('CREATE SAMPLE');
+  await old.push([calls(100)], true);
+  await old.remove();
+  const successor = await start('new');
+  await successor.push([calls(500)]);
+  await tab.query('CREATE SAMPLE');
+  await tab.query('ALTER TABLE cluster_calls RESERVE FOR rpc');
+  const [interval] = await tab.query(`SELECT TIMESTAMPDIFF(MICROSECOND, MIN(sampled_at), MAX(sampled_at)) AS us
+    FROM (SELECT sampled_at FROM information_schema.history_samples ORDER BY sample_id DESC LIMIT 2) s`);
+  const rate = formatNumber(600 / (Number(interval?.us) / 1e6));
+  await tab.go('tables/calls');
+  await sees(tab.panel('Options'), 'Keyroute, code', 'Countersrequests', 'Reserved forrpc');
+  const legend = tab.panel('History').locator('figcaption');
+  await sees(legend, `${hostile} · 200${rate}`);
+
+  const crashed = await start('crashed');
+  await crashed.push({ like: calls(0) });
+  await crashed.remove();
+  await successor.push([calls(500)]);
+  await tab.query('CREATE SAMPLE');
+  await page.reload();
+  await sees(legend, `${hostile} · 200≥ ${rate}`, 'Lower bound');
+  assert.equal(await legend.locator('bdi').count(), 1);
 });
 
 test('a user sees only the granted table', async () => {
   const limited = await logIn('bob');
   await limited.go('tables');
   await sees(limited.panel('All tables'), '1 of 1 table', 'idle');
+  const options = limited.page.waitForResponse((reply) =>
+    Boolean(reply.request().postData()?.includes('table_options')),
+  );
+  await limited.go('tables/calls');
+  assert.deepEqual(((await (await options).json()) as { rows: unknown }).rows, []);
+  await sees(limited.panel('Rows'), 'Not permitted');
+  assert.equal(await limited.panel('Options').count(), 0);
   await limited.go('tables/queues');
   await sees(limited.panel('Rows'), 'Not permitted', 'GRANT SELECT ON cluster_queues');
   limited.checkErrors(/status of 403/);

@@ -5,13 +5,22 @@ import type { Tab } from './tab';
 /** Longer than the tests, so that the node stays up without pushing. */
 const TTL_MS = 3_600_000;
 
-/** The rows of each table. The first row gives the columns and their types. */
-type Tables = Record<string, Record<string, string | number>[]>;
+type Row = Record<string, string | number | boolean>;
 
-function snapshot([name, rows]: [string, Tables[string]]) {
-  const columns = Object.entries(rows[0] ?? {}).map(([column, value]) => ({
+/** The rows of each table. The first row gives the columns and their types. `like` does so for an empty table. */
+type Tables = Record<string, Row[] | { like: Row }>;
+
+function dataType(value: Row[string]): string {
+  if (typeof value === 'boolean') return 'DATA_TYPE_BOOL';
+  return typeof value === 'string' ? 'DATA_TYPE_TEXT' : 'DATA_TYPE_INT64';
+}
+
+function snapshot([name, table]: [string, Tables[string]]) {
+  const rows = Array.isArray(table) ? table : [];
+  const first = Array.isArray(table) ? table[0] : table.like;
+  const columns = Object.entries(first ?? {}).map(([column, value]) => ({
     name: column,
-    data_type: typeof value === 'string' ? 'DATA_TYPE_TEXT' : 'DATA_TYPE_INT64',
+    data_type: dataType(value),
   }));
   return { schema: { name, columns }, rows: rows.map((row) => Object.values(row)), collected_at_us: Date.now() * 1000 };
 }
@@ -31,6 +40,22 @@ export async function register(tab: Tab, name: string, description: { version?: 
       }),
     remove: () => tab.post('ingest/release', { node, epoch, remove: true }),
   };
+}
+
+/** Starts a process that declares the key and counters of its one table. Removing it without a last push is a crash. */
+export async function startCounting(
+  tab: Tab,
+  name: string,
+  declared: Record<'table_name' | 'key_columns' | 'counter_columns', string>,
+) {
+  const node = await register(tab, name);
+  let isFirst = true;
+  const push = async (table: Tables[string], isLast = false) => {
+    const declaration = { ...declared, is_partial: false, process: name, is_first: isFirst, is_last: isLast };
+    await node.push({ [declared.table_name]: table, table_declarations: [declaration] });
+    isFirst = false;
+  };
+  return { push, remove: node.remove };
 }
 
 type Setting = Record<'key' | 'value' | 'default_value' | 'description', string>;
