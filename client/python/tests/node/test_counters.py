@@ -84,7 +84,10 @@ def test_node_that_is_started_again_continues_its_counters(client, name, countin
             counts[200] += 10
         if number == 1:
             sample(client)
-    assert total(client, name, name, since) == (40, False)
+    counted, is_lower_bound = total(client, name, name, since)
+    # A process that returns after its node's removal is counted only from the next sample on.
+    assert is_lower_bound == remove_on_stop
+    assert 10 <= counted <= 40 if is_lower_bound else counted == 40
 
 
 @pytest.mark.parametrize("start", ["node.start(wait=30)", "node.start()"], ids=["pushed", "short-lived"])
@@ -150,13 +153,21 @@ def test_provider_that_is_busy_at_the_stop_is_called_again(client, name, new_nod
 
 
 def test_last_push_regains_a_lost_lease(client, name, counting):
-    since, counts = sample(client), {200: 1}
+    counts = {200: 1}
     node = counting(counts).start(wait=30)
     client.query(f"DROP NODE '{name}/a'")
     counts[200] = 5
     node.stop()
     assert select(client, f"SELECT total FROM cluster_{name}") == [(5,)]
-    assert total(client, name, name, since)[0] == 5
+    assert lease_statuses(client, name) == [("released",)]
+
+
+def test_provider_that_fails_at_the_stop_gives_a_lower_bound(client, name, new_node, caplog):
+    since, rows = sample(client), [{"total": 3}]
+    with new_node(workers=True).table(name, lambda: [rows[0]], counters=["total"]).start(wait=30):
+        rows.clear()
+    assert logged(caplog, name) == [f"node {name}/a-0: {LOST}: table {name}: IndexError: list index out of range"]
+    assert total(client, name, name, since) == (3, True)
 
 
 @pytest.mark.parametrize("has_counters", [False, True])
