@@ -1,6 +1,5 @@
 //! This replica's latest applied state, shared with the tasks that read it or wait for it.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -117,14 +116,14 @@ impl AppliedState {
     }
 
     /// Notifies the affected nodes of a published state.
-    pub(super) async fn notify(&self, affected: Affected) -> io::Result<()> {
+    pub(super) fn notify(&self, affected: &Affected) {
         self.config.send_replace(());
-        self.streams.wake(affected).await
+        self.streams.wake(affected);
     }
 
     /// Notifies all nodes of a published state.
-    pub(super) async fn notify_all(&self) -> io::Result<()> {
+    pub(super) fn notify_all(&self) {
         self.config.send_replace(());
-        self.streams.wake_all().await
+        self.streams.wake_all();
     }
 }

@@ -7,18 +7,19 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use unum_storage::{Engine, MemoryEngine, SledEngine, Store};
 
 use crate::log::store::LogStore;
-use crate::state_machine::StateMachine;
+use crate::state_machine::{ApplyThread, StateMachine};
 use crate::types::TypeConfig;
 
-fn stores(engine: Arc<dyn Engine>) -> (LogStore, StateMachine) {
+fn stores(engine: Arc<dyn Engine>) -> (LogStore, ApplyThread) {
     let store = Store::start(engine).unwrap();
-    (LogStore::open(store.clone()).unwrap(), StateMachine::open(1.into(), store, std::env::temp_dir()).unwrap())
+    let machine = StateMachine::open(1.into(), store.clone(), std::env::temp_dir()).unwrap();
+    (LogStore::open(store).unwrap(), ApplyThread::start(machine).unwrap())
 }
 
 struct OnSled;
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine, tempfile::TempDir> for OnSled {
-    async fn build(&self) -> Result<(tempfile::TempDir, LogStore, StateMachine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, ApplyThread, tempfile::TempDir> for OnSled {
+    async fn build(&self) -> Result<(tempfile::TempDir, LogStore, ApplyThread), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
         let (log, state_machine) = stores(Arc::new(SledEngine::open(dir.path()).unwrap()));
         Ok((dir, log, state_machine))
@@ -27,8 +28,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, tempfile::TempDir> for OnS
 
 struct InMemory;
 
-impl StoreBuilder<TypeConfig, LogStore, StateMachine> for InMemory {
-    async fn build(&self) -> Result<((), LogStore, StateMachine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, ApplyThread> for InMemory {
+    async fn build(&self) -> Result<((), LogStore, ApplyThread), StorageError<TypeConfig>> {
         let (log, state_machine) = stores(Arc::new(MemoryEngine::default()));
         Ok(((), log, state_machine))
     }

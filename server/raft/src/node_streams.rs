@@ -4,7 +4,6 @@
 //! change quadratic in its targets.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,10 +14,6 @@ use unum_catalog::Affected;
 use unum_proto::model::{NodeKey, NodeName};
 
 use crate::group::Group;
-
-/// The most streams that the state machine's task wakes itself. A blocking thread wakes more, so that Raft's heartbeats
-/// are not delayed.
-const INLINE_WAKES_MAX: usize = 2048;
 
 /// What a stream sends to its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,28 +96,23 @@ impl NodeStreams {
     }
 
     /// Wakes the streams of the affected nodes. Publish the state first.
-    pub(crate) async fn wake(&self, affected: Affected) -> io::Result<()> {
-        let of_types = if affected.types.is_empty() && !affected.collectors { 0 } else { self.len() };
-        let wakes = of_types + affected.settings.len() + affected.kills.len();
-        self.run(wakes, move |streams| {
-            if affected.collectors {
-                streams.wake_topics(|topic| topic == Topic::Collectors);
-            }
-            for node_type in &affected.types {
-                streams.wake_from(&(Topic::Settings, node_type.clone(), None, 0), |key| key.1 == *node_type);
-            }
-            let settings = affected.settings.iter().filter(|node| !affected.types.contains(&node.node_type));
-            let kills = affected.kills.iter().map(|node| (Topic::Kills, node));
-            for (topic, node) in settings.map(|node| (Topic::Settings, node)).chain(kills) {
-                let first: Key = (topic, node.node_type.clone(), Some(node.id.clone()), 0);
-                streams.wake_from(&first, |key| key.1 == first.1 && key.2 == first.2);
-            }
-        })
-        .await
+    pub(crate) fn wake(&self, affected: &Affected) {
+        if affected.collectors {
+            self.wake_topics(|topic| topic == Topic::Collectors);
+        }
+        for node_type in &affected.types {
+            self.wake_from(&(Topic::Settings, node_type.clone(), None, 0), |key| key.1 == *node_type);
+        }
+        let settings = affected.settings.iter().filter(|node| !affected.types.contains(&node.node_type));
+        let kills = affected.kills.iter().map(|node| (Topic::Kills, node));
+        for (topic, node) in settings.map(|node| (Topic::Settings, node)).chain(kills) {
+            let first: Key = (topic, node.node_type.clone(), Some(node.id.clone()), 0);
+            self.wake_from(&first, |key| key.1 == first.1 && key.2 == first.2);
+        }
     }
 
-    pub(crate) async fn wake_all(&self) -> io::Result<()> {
-        self.run(self.len(), |streams| streams.wake_topics(|_| true)).await
+    pub(crate) fn wake_all(&self) {
+        self.wake_topics(|_| true);
     }
 
     fn wake_topics(&self, is_meant: fn(Topic) -> bool) {
@@ -135,19 +125,6 @@ impl NodeStreams {
             .map(|(_, stream)| Arc::clone(stream))
             .collect();
         found.iter().for_each(|stream| stream.notify_one());
-    }
-
-    fn len(&self) -> usize {
-        self.0.streams.lock().len()
-    }
-
-    async fn run(&self, wakes: usize, wake: impl FnOnce(&Self) + Send + 'static) -> io::Result<()> {
-        if wakes <= INLINE_WAKES_MAX {
-            wake(self);
-            return Ok(());
-        }
-        let streams = self.clone();
-        tokio::task::spawn_blocking(move || wake(&streams)).await.map_err(io::Error::other)
     }
 
     /// Wakes the streams of a topic from `first` on, as long as `is_meant` holds.
@@ -167,14 +144,14 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn each_stream_of_a_node_is_woken_once_and_unsubscribes_alone() {
+    #[test]
+    fn each_stream_of_a_node_is_woken_once_and_unsubscribes_alone() {
         let (all, node) = (NodeStreams::default(), NodeKey::parse("web", "a").unwrap());
         let [mut first, closed, mut second] = [(); 3].map(|()| all.subscribe(Topic::Settings, &node));
         drop(closed);
         let mut affected = Affected::default();
         affected.settings = vec![node.clone(), node];
-        all.wake(affected).await.unwrap();
+        all.wake(&affected);
         for stream in [&mut first, &mut second] {
             assert_eq!(stream.changed().now_or_never(), Some(()));
             assert_eq!(stream.changed().now_or_never(), None);

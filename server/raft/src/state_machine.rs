@@ -3,6 +3,8 @@
 //! Readers see the new state before the proposer gets its reply. Applying does not persist the state: startup replays
 //! the log after the latest Raft snapshot (`snapshot::store`). Only entries that this snapshot covers are purged.
 
+mod thread;
+
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,6 +17,7 @@ use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::{NodeKey, ReplicaId};
 use unum_storage::{Batch, Store, Tree, keys};
 
+pub(crate) use self::thread::ApplyThread;
 use crate::applied_state::AppliedState;
 use crate::log::codec;
 use crate::log::codec::DesiredSettings;
@@ -23,7 +26,7 @@ use crate::snapshot::store::{Builder, SavedSnapshot};
 use crate::types::{LogId, Reply, SnapshotMeta, StoredMembership, TypeConfig};
 
 /// The replica's Raft.
-pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
+pub(crate) type Raft = openraft::Raft<TypeConfig, ApplyThread>;
 
 /// openraft's state machine over the catalog.
 #[derive(Debug)]
@@ -45,31 +48,6 @@ pub(crate) struct StateMachine {
 /// The maximum number of entries applied before the state is published. This bounds how long a reader waits for the
 /// first entry of a batch.
 const ENTRIES_PER_RUN_MAX: usize = 64;
-
-/// The number of nodes from which a command's work can outlast a heartbeat interval.
-const LARGE_FLEET_NODES: usize = 1_000;
-
-/// The number of commands or pushes from which a batch is worth a switch of threads.
-const LARGE_BATCH_COMMANDS: usize = 128;
-
-/// Whether to apply a command on a blocking thread, where it cannot delay Raft's heartbeats. The size of an entry does
-/// not tell: `ROLLBACK CHANGE` has a few bytes, and can touch every node.
-fn may_take_long(command: &Command, state: &State) -> bool {
-    // These work on the records of the past, which a small fleet can have many of.
-    if matches!(
-        command,
-        Command::SetLevel { .. } | Command::StoredChange { change: unum_proto::stored::change::Kind::Prune(_), .. }
-    ) {
-        return true;
-    }
-    state.nodes.len() >= LARGE_FLEET_NODES
-        && match command {
-            Command::Pushes { pushes, .. } => pushes.len() >= LARGE_BATCH_COMMANDS,
-            Command::DeltaPushes { pushes, .. } => pushes.len() >= LARGE_BATCH_COMMANDS,
-            Command::Batch { commands, .. } => commands.len() >= LARGE_BATCH_COMMANDS,
-            other => !other.is_batchable(),
-        }
-}
 
 impl StateMachine {
     /// Restores the state from the stored Raft snapshot, if any. Temporary snapshot files go in `scratch`.
@@ -101,7 +79,7 @@ impl StateMachine {
     }
 
     /// Applies one entry. Returns its outcomes, and adds the nodes to notify to `affected`.
-    async fn apply_payload(
+    fn apply_payload(
         &mut self,
         log_id: LogId,
         payload: EntryPayload<crate::types::CommandBytes, crate::types::Membership>,
@@ -116,7 +94,7 @@ impl StateMachine {
                 self.state.skip(log_id.index);
             }
             EntryPayload::Normal(command) => {
-                let outcomes = self.apply_command(log_id.index, &command.0, affected).await?;
+                let outcomes = self.apply_command(log_id.index, &command.0, affected)?;
                 if let [Outcome::Illegal(why)] = outcomes.as_slice() {
                     metrics::counter!("unum_illegal_entries_total").increment(1);
                     tracing::error!(index = log_id.index, why, "ignoring a log entry with an invalid command");
@@ -133,23 +111,13 @@ impl StateMachine {
         Ok(Default::default())
     }
 
-    async fn apply_command(&mut self, index: u64, entry: &[u8], affected: &mut Affected) -> io::Result<Vec<Outcome>> {
+    fn apply_command(&mut self, index: u64, entry: &[u8], affected: &mut Affected) -> io::Result<Vec<Outcome>> {
         let Ok(command) = Command::decode(entry) else {
             // The catalog decides whether the entry is skipped or stops the replica.
             let invalid = |e| io::Error::new(io::ErrorKind::InvalidData, format!("log entry {index}: {e}"));
             return Ok(vec![self.state.apply_entry(index, entry).map_err(invalid)?.outcome]);
         };
-        if !may_take_long(&command, &self.state) {
-            return Ok(self.state.apply_tracked(index, command, affected));
-        }
-        let (mut state, mut so_far) = (self.state.clone(), std::mem::take(affected));
-        let apply = move || {
-            let outcomes = state.apply_tracked(index, command, &mut so_far);
-            (state, so_far, outcomes)
-        };
-        let (state, so_far, outcomes) = tokio::task::spawn_blocking(apply).await.map_err(io::Error::other)?;
-        (self.state, *affected) = (state, so_far);
-        Ok(outcomes)
+        Ok(self.state.apply_tracked(index, command, affected))
     }
 
     /// Queues a write of this replica's desired settings, if they changed. It becomes durable with the next sync.
@@ -192,25 +160,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         let mut runs = entries.ready_chunks(ENTRIES_PER_RUN_MAX);
         while let Some(run) = runs.next().await {
-            let is_full = run.len() == ENTRIES_PER_RUN_MAX;
             let mut replies = Vec::with_capacity(run.len());
             let mut affected = Affected::default();
             for item in run {
                 let (entry, responder) = item?;
-                let reply = self.apply_payload(entry.log_id, entry.payload, &mut affected).await?;
+                let reply = self.apply_payload(entry.log_id, entry.payload, &mut affected)?;
                 replies.extend(responder.map(|responder| (responder, reply)));
             }
             self.newest.publish(self.state.clone());
             if !affected.is_empty() {
                 self.write_wanted(affected.settings.contains(&self.own_node)).await?;
-                self.newest.notify(affected).await?;
+                self.newest.notify(&affected);
             }
             for (responder, reply) in replies {
                 responder.send(reply);
-            }
-            if is_full {
-                // Let other tasks run: startup replays thousands of entries.
-                tokio::task::yield_now().await;
             }
         }
         Ok(())
@@ -228,8 +191,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: RaftSnapshot) -> io::Result<()> {
-        let content = Arc::clone(&snapshot.content);
-        let mut state = tokio::task::spawn_blocking(move || content.state()).await.map_err(io::Error::other)??;
+        let mut state = snapshot.content.state()?;
         state.revision = meta.last_log_id.map_or(0, |log_id| log_id.index);
         if planted(Bug::Resurrect) {
             state.keep_rows_of(&self.state);
@@ -244,7 +206,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.saved.keep(installed).await.map_err(io::Error::other)?;
         metrics::counter!("unum_raft_snapshots_installed_total").increment(1);
         self.newest.publish(self.state.clone());
-        self.newest.notify_all().await
+        self.newest.notify_all();
+        Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Shipped>> {

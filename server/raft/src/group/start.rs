@@ -28,7 +28,7 @@ use crate::read::barrier::ReadBarrier;
 use crate::read::read_index::Rounds;
 use crate::recovery::vote_guard::{Part, VoteGuard};
 use crate::snapshot::log_pin::LogPins;
-use crate::state_machine::{Raft, StateMachine};
+use crate::state_machine::{ApplyThread, Raft, StateMachine};
 use crate::transport::inbound::{Inbound, LocalState};
 use crate::transport::leader_check::Transfers;
 use crate::transport::roster::Roster;
@@ -104,8 +104,8 @@ pub type Tasks = Vec<(&'static str, BoxFuture<'static, ()>)>;
 /// What the process provides to Raft.
 #[derive(Debug)]
 pub struct Resources {
-    /// Runs Raft, its connections and its [`Tasks`]. Only the read barrier and its connection stay on the caller's
-    /// runtime, with the queries.
+    /// Runs Raft, its connections and its [`Tasks`]. The read barrier and its connection stay on the caller's runtime,
+    /// with the queries. The state machine starts a thread of its own.
     pub runtime: Handle,
     /// The memory that the process may use, which bounds a received Raft snapshot.
     pub memory_limit_bytes: u64,
@@ -168,6 +168,8 @@ impl Group {
         // A replica that is bootstrapping the cluster has no earlier state to lose.
         let founds = !options.founders.is_empty() && log_store.is_new();
         let config = Arc::new(options.raft_config(cluster_id, founds)?);
+        let state_machine = ApplyThread::start(state_machine)
+            .map_err(|e| StartError::Raft(format!("cannot start the state machine's thread: {e}")))?;
         let raft = Raft::new(replica, config, network, log_store, state_machine)
             .await
             .map_err(|e| StartError::Raft(e.to_string()))?;

@@ -99,7 +99,6 @@ fn settings_of(nodes: &[NodeKey]) -> Vec<(Topic, NodeKey)> {
 
 #[tokio::test]
 async fn change_wakes_its_targets_and_a_report_only_its_node() {
-    // The larger fleet takes the paths that use a blocking thread.
     for count in [5, 2_500] {
         let nodes: Vec<_> = (0..count).map(web).collect();
         let (mut fleet, targets) = (Fleet::of(&nodes).await, &nodes[1..]);
