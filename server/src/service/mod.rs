@@ -34,6 +34,7 @@ pub mod query;
 pub mod query_registry;
 pub(crate) mod rollout;
 pub mod rules;
+pub(crate) mod turns;
 pub mod watch;
 
 // Aliases for the names that earlier releases used.

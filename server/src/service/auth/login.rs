@@ -4,6 +4,7 @@
 //! or dropping the user invalidates the token immediately. Privileges are looked up for each request. Password checks
 //! are rate limited per address.
 
+mod repeated;
 mod session;
 
 use std::collections::HashMap;
@@ -17,7 +18,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use unum_catalog::State;
 pub use unum_catalog::rbac::password::{NATIVE, SHA2};
-use unum_catalog::rbac::password::{SALT_CHARS, Verifier, is_same};
+use unum_catalog::rbac::password::{SALT_CHARS, Verifier};
 use unum_catalog::rbac::{Account, Kind};
 use unum_common::clock;
 use unum_common::rate_limit::RateLimiter;
@@ -25,6 +26,7 @@ use unum_proto::model::{Principal, ROOT, UserName, Who};
 use unum_proto::pki::tls::{Certificates, PresentedCertificate};
 use unum_raft::{BarrierError, Group};
 
+use self::repeated::{Attempt, RepeatedLogins};
 use self::session::{Logouts, SessionId, session_id};
 pub(crate) use self::session::{Session, SessionToken};
 use crate::service::audit::{AuditLog, Entry, Outcome};
@@ -105,28 +107,17 @@ struct Inner {
     known: Mutex<HashMap<String, VerifiedToken>>,
     /// Digests of verified passwords, each with the revision at which it was set.
     remembered: Mutex<HashMap<UserName, (u64, [u8; 32])>>,
-    /// Verified passwords of clients that send one with every request, by user and network.
-    before: Mutex<HashMap<(String, String), VerifiedPassword>>,
+    repeated: RepeatedLogins,
     logouts: Logouts,
-}
-
-/// A cached successful password check.
-#[derive(Debug, Clone, Copy)]
-struct VerifiedPassword {
-    /// The revision at which the password was set.
-    since: u64,
-    /// The password's digest.
-    remembered: [u8; 32],
-    at: Instant,
 }
 
 impl LogInService {
     /// Creates the service. `certificates` is `None` if authentication is disabled.
     pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
         let (rates, places) = (RateLimiter::default(), Semaphore::new(CONCURRENT_CHECKS_MAX));
-        let (known, remembered, before) = (Mutex::default(), Mutex::default(), Mutex::default());
+        let (known, remembered, repeated) = (Mutex::default(), Mutex::default(), RepeatedLogins::default());
         let logouts = Logouts::default();
-        Self(Arc::new(Inner { group, audit, certificates, rates, places, known, remembered, before, logouts }))
+        Self(Arc::new(Inner { group, audit, certificates, rates, places, known, remembered, repeated, logouts }))
     }
 
     /// Whether authentication is enabled.
@@ -162,23 +153,23 @@ impl LogInService {
 
     /// Authenticates a client that sends its password with every request. Successful checks are cached.
     pub async fn log_in_again(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
-        let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
-        let of = (user.to_owned(), network_of(address));
-        if let Some(since) = this.cached_password_revision(&of, &remembered) {
-            let state = this.group.state_reader().newest();
-            if let Some((user, _)) = account(&state, user).filter(|(_, account)| account.since == since) {
-                return Ok(Principal::LoggedIn { user, since });
-            }
+        let (this, attempt) = (&self.0, Attempt::new(user, &network_of(address), &password));
+        if let Some(who) = this.verified_before(user, &attempt) {
+            return Ok(who);
         }
-        let who = self.log_in_here(user, password, address).await?;
-        if let Principal::LoggedIn { since, .. } = &who {
-            let mut before = this.before.lock();
-            if before.len() >= KNOWN_MAX {
-                before.clear();
-            }
-            before.insert(of, VerifiedPassword { since: *since, remembered, at: Instant::now() });
+        let Ok(_turn) = tokio::time::timeout(TIMEOUT, this.repeated.queue(&attempt).lock_owned()).await else {
+            return this.audit_attempt(user, address, Err(LogInError::Busy));
+        };
+        if let Some(who) = this.verified_before(user, &attempt) {
+            return Ok(who);
         }
-        Ok(who)
+        let who = self.log_in_here(user, password, address).await;
+        match &who {
+            Ok(Principal::LoggedIn { since, .. }) => this.repeated.accepted(&attempt, *since),
+            Err(LogInError::Wrong | LogInError::Barrier(_)) => this.repeated.rejected(&attempt),
+            _ => {}
+        }
+        who
     }
 
     /// Authenticates by MySQL challenge-response. Returns `None` if the client must send the password itself.
@@ -299,16 +290,12 @@ impl Inner {
         }
     }
 
-    /// Returns the password's revision if it matches the cache. A mismatch forces a full check, so the cache cannot be
-    /// used for fast guessing.
-    fn cached_password_revision(&self, of: &(String, String), said: &[u8; 32]) -> Option<u64> {
-        let mut before = self.before.lock();
-        let VerifiedPassword { since, remembered, at } = *before.get(of)?;
-        if at.elapsed() < VALID && is_same(&remembered, said) {
-            return Some(since);
-        }
-        before.remove(of);
-        None
+    /// The user, if the password was verified recently and has not changed since.
+    fn verified_before(&self, user: &str, attempt: &Attempt) -> Option<Principal> {
+        let since = self.repeated.look_up(attempt)?;
+        let state = self.group.state_reader().newest();
+        let (user, _) = account(&state, user).filter(|(_, account)| account.since == since)?;
+        Some(Principal::LoggedIn { user, since })
     }
 
     /// Waits until the address's rate limit allows another attempt.
