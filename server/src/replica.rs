@@ -273,7 +273,8 @@ impl Replica {
         let local_only = options.certificates.is_none() && !options.is_insecure;
         let of_http = QueryApi { queries: query.clone(), log_ins: log_ins.clone(), local_only };
         let publishing = Publishing::new(group.clone(), ingest.clone(), config.clone());
-        let publishers = (UploadService::new(ingest.clone()), publishing, clients.slots());
+        let uploads = UploadService::new(ingest.clone());
+        let publishers = http::Publishers { uploads, publishing, client_slots: clients.slots(), shed: ingest.shed() };
         let revoked = revocations.clone();
         let of_mysql = mysql::Services {
             queries: query.clone(),

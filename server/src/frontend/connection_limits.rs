@@ -4,7 +4,7 @@ use unum_common::process;
 
 use super::connections::{Bounds, MEMBER_SLOTS};
 
-/// The limit on connections to the HTTP port, except streams of settings.
+/// The HTTP port's own slots. Further connections, and streams of settings, use those of the gRPC port.
 pub(super) const HTTP_CONNECTIONS_MAX: usize = 256;
 
 /// The replica keeps `1 / OWN_DIVISOR` of the descriptors, within these bounds, for the store, history files,

@@ -24,7 +24,7 @@ use unum_proto::wire::{LookUpRequest, QueryRequest};
 const FILES: u64 = 4_000;
 
 /// Starts a cluster with `limit` as the `ulimit` argument for open files.
-async fn start_with_file_limit(replicas: u64, limit: &str, certificates: bool) -> anyhow::Result<Cluster> {
+pub(super) async fn start_with_file_limit(replicas: u64, limit: &str, certificates: bool) -> anyhow::Result<Cluster> {
     let mut cluster = Cluster::prepare_with(Setup { certificates, ..Setup::plain(replicas, "") })?;
     for id in 1..=replicas {
         cluster.spawn_under(id, &["sh", "-c", &format!("ulimit {limit}; exec \"$@\""), "sh"])?;

@@ -6,6 +6,7 @@
 
 mod catalog;
 mod connections;
+mod http_port;
 mod overload;
 mod queries;
 mod regressions;

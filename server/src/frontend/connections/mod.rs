@@ -5,6 +5,8 @@
 //! the most is evicted.
 //!
 //! Cluster members have reserved slots, so a leader can be elected even when clients hold all the others.
+//!
+//! A port can borrow the slots of another. A borrower evicts no other address's connection merely because it is idle.
 
 mod socket;
 
@@ -140,7 +142,8 @@ struct OccupiedSlots {
     by_address: HashMap<IpAddr, usize>,
     all: HashMap<u64, Arc<Activity>>,
     next: u64,
-    looked: Option<Instant>,
+    /// When a search for an idle connection last failed: among all addresses, and for a single one.
+    looked: [Option<Instant>; 2],
     /// When the connections were last counted by address, and the highest count.
     busiest: Option<(Instant, usize)>,
 }
@@ -148,7 +151,8 @@ struct OccupiedSlots {
 impl OccupiedSlots {
     /// Evicts the longest-idle connection, optionally of one address. Returns whether there was one.
     fn make_room(&mut self, of: Option<IpAddr>, now_ms: u64) -> bool {
-        if self.looked.is_some_and(|at| at.elapsed() < SCAN_PAUSE) {
+        let looked = &mut self.looked[usize::from(of.is_some())];
+        if looked.is_some_and(|at| at.elapsed() < SCAN_PAUSE) {
             return false;
         }
         let is_idle = |one: &&Arc<Activity>| {
@@ -159,7 +163,7 @@ impl OccupiedSlots {
         };
         let longest = self.all.values().filter(is_idle).min_by_key(|one| one.last_ms.load(Ordering::Relaxed));
         let Some(longest) = longest else {
-            self.looked = Some(Instant::now());
+            *looked = Some(Instant::now());
             return false;
         };
         longest.end();
@@ -193,7 +197,21 @@ impl OccupiedSlots {
     }
 }
 
+/// Whose connection may be closed to free a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Evict {
+    Nobody,
+    /// An idle one of the same address, or one of an address that has more.
+    OwnOrBusiest,
+    /// Also an idle one of any address.
+    AnyIdle,
+}
+
 impl Slots {
+    fn new(bounds: Bounds, members: MemberAddresses) -> Arc<Self> {
+        Arc::new(Self { bounds, members, began: Instant::now(), taken: Mutex::default() })
+    }
+
     fn lock(&self) -> MutexGuard<'_, OccupiedSlots> {
         self.taken.lock()
     }
@@ -203,7 +221,7 @@ impl Slots {
     }
 
     /// Acquires a slot, or returns the reason for rejection.
-    fn take(self: &Arc<Self>, address: IpAddr) -> std::result::Result<Slot, String> {
+    fn take(self: &Arc<Self>, address: IpAddr, evict: Evict) -> std::result::Result<Slot, String> {
         let mut taken = self.lock();
         let all = taken.all.len();
         let own = taken.by_address.get(&address).copied().unwrap_or(0);
@@ -212,16 +230,19 @@ impl Slots {
         let now_ms = self.now_ms();
         let shared_excess =
             self.bounds.shared.and_then(|together| SHARED_CONNECTIONS.load(Ordering::Relaxed).checked_sub(together));
+        let idle_of = (evict == Evict::OwnOrBusiest).then_some(address);
         // Any excess consists of evicted connections that have not closed yet.
         if let Some(excess) = all.checked_sub(all_max).max(shared_excess)
-            && (excess >= EVICTED_MAX || !(taken.make_room(None, now_ms) || taken.share(own, &self.members)))
+            && (excess >= EVICTED_MAX
+                || evict == Evict::Nobody
+                || !(taken.make_room(idle_of, now_ms) || taken.share(own, &self.members)))
         {
             return Err(format!(
                 "{all} connections are open, the maximum under the open file limit (ulimit -n); close unused ones, or \
                  raise the replica's limit"
             ));
         }
-        if own >= of_address && !taken.make_room(Some(address), now_ms) {
+        if own >= of_address && (evict == Evict::Nobody || !taken.make_room(Some(address), now_ms)) {
             return Err(format!(
                 "{own} connections from {address} are open, the maximum for one address; close unused ones, or \
                  raise the replica's open file limit"
@@ -310,7 +331,7 @@ impl SlotHandle {
         other: &SharedSlots,
     ) -> std::result::Result<impl Future<Output = ()> + Send + use<>, String> {
         let slots = other.0.get().ok_or_else(|| "the replica is starting; retry".to_owned())?;
-        let slot = slots.take(self.address)?;
+        let slot = slots.take(self.address, Evict::AnyIdle)?;
         self.slots.release(self.number);
         Ok(std::future::poll_fn(
             move |context| if slot.poll_evicted(context) { Poll::Ready(()) } else { Poll::Pending },
@@ -337,6 +358,8 @@ pub enum Accepted {
 pub struct Connections {
     socket: TcpListener,
     slots: Arc<Slots>,
+    /// The slots to use when all of the port's own are taken.
+    lender: SharedSlots,
     refusals: LogThrottle,
     failures: LogThrottle,
 }
@@ -344,8 +367,17 @@ pub struct Connections {
 impl Connections {
     /// Accepts from `socket` within `bounds`.
     pub fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
-        let slots = Arc::new(Slots { bounds, members, began: Instant::now(), taken: Mutex::default() });
-        Self { socket, slots, refusals: LogThrottle::new(), failures: LogThrottle::new() }
+        let (slots, lender) = (Slots::new(bounds, members), SharedSlots::default());
+        Self { socket, slots, lender, refusals: LogThrottle::new(), failures: LogThrottle::new() }
+    }
+
+    pub(super) fn borrowing_from(self, lender: SharedSlots) -> Self {
+        Self { lender, ..self }
+    }
+
+    /// Whether a connection has one of this port's own slots.
+    pub(super) fn owns(&self, connection: &Connection) -> bool {
+        Arc::ptr_eq(&connection.slot_handle().slots, &self.slots)
     }
 
     /// Lets another port use these slots.
@@ -370,10 +402,18 @@ impl Connections {
         }
     }
 
+    fn take_slot(&self, address: IpAddr) -> std::result::Result<Slot, String> {
+        let Some(lender) = self.lender.0.get() else { return self.slots.take(address, Evict::AnyIdle) };
+        self.slots
+            .take(address, Evict::Nobody)
+            .or_else(|_| lender.take(address, Evict::OwnOrBusiest))
+            .or_else(|why| self.slots.take(address, Evict::AnyIdle).map_err(|_| why))
+    }
+
     fn assign_slot(&self, stream: TcpStream, from: SocketAddr) -> Accepted {
         // Disable Nagle's algorithm, or every small reply would wait 40 ms for a delayed ACK.
         let _ = stream.set_nodelay(true);
-        match self.slots.take(from.ip()) {
+        match self.take_slot(from.ip()) {
             Ok(slot) => Accepted::Taken(Connection::new(stream, slot)),
             Err(why) => {
                 metrics::counter!("unum_connections_refused_total").increment(1);
@@ -425,12 +465,23 @@ mod tests {
     use super::*;
 
     fn slots(bounds: Bounds) -> Arc<Slots> {
-        Arc::new(Slots { bounds, members: MemberAddresses::default(), began: Instant::now(), taken: Mutex::default() })
+        Slots::new(bounds, MemberAddresses::default())
     }
 
     /// Connects from a new address each time, until a connection is rejected.
     fn fill(slots: &Arc<Slots>) -> Vec<Slot> {
-        (1..=u8::MAX).map_while(|host| slots.take([10, 0, 0, host].into()).ok()).collect()
+        (1..=u8::MAX).map_while(|host| slots.take([10, 0, 0, host].into(), Evict::AnyIdle).ok()).collect()
+    }
+
+    #[test]
+    fn borrower_does_not_evict_the_idle_connections_of_others() {
+        let (mut slots, address) = (slots(Bounds::of(8)), IpAddr::from([10, 0, 1, 1]));
+        Arc::get_mut(&mut slots).unwrap().began -= IDLE;
+        let nodes = Vec::from_iter((1..=8).map(|host| slots.take([10, 0, 0, host].into(), Evict::Nobody).unwrap()));
+        nodes.iter().for_each(|slot| slot.activity.last_ms.store(0, Ordering::Relaxed));
+        let evicted = || nodes.iter().filter(|slot| slot.activity.must_go.load(Ordering::Relaxed)).count();
+        assert!(slots.take(address, Evict::OwnOrBusiest).is_err() && evicted() == 0);
+        assert!(slots.take(address, Evict::AnyIdle).is_ok() && evicted() == 1);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
-use super::{CloseHandle, Slot, SlotHandle};
+use super::{Bounds, CloseHandle, Evict, MemberAddresses, Slot, SlotHandle, Slots};
 
 /// Timeout for a new connection's first bytes.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -78,6 +78,12 @@ impl Connection {
     /// Releases the slot and returns the socket.
     pub(in crate::frontend) fn into_stream(self) -> TcpStream {
         self.stream
+    }
+
+    /// Wraps a connection that was rejected, in order to answer it. The caller must limit their number.
+    pub(in crate::frontend) fn over_limit(stream: TcpStream) -> Result<Self> {
+        let slot = Slots::new(Bounds::of(1), MemberAddresses::default()).take(stream.peer_addr()?.ip(), Evict::Nobody);
+        Ok(Self::new(stream, slot.map_err(Error::other)?))
     }
 
     pub(super) fn new(stream: TcpStream, slot: Slot) -> Self {

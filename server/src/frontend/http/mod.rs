@@ -6,11 +6,13 @@
 mod api;
 mod assets;
 mod auth;
+mod bodies;
 mod cluster;
 mod cookie;
 mod fields;
 mod json_fields;
 mod origin;
+mod over_limit;
 mod probes;
 mod problem;
 mod publisher;
@@ -46,6 +48,8 @@ use tower::Layer;
 pub use self::api::QueryApi;
 pub use self::auth::Trusted;
 use self::auth::{Caller, SEND_CREDENTIALS, untrusted_host};
+use self::bodies::Bodies;
+use self::over_limit::{Cause, OverLimit};
 pub use self::probes::Probes;
 use self::problem::Problem;
 use self::push::memory::Pool;
@@ -57,17 +61,44 @@ use super::revocations::Revocations;
 use super::tls::secure;
 use super::wrong_protocol::{self, Opening, Protocol};
 use crate::service::cluster::init::InitialMember;
+use crate::service::ingest::ShedPushes;
 use crate::service::ingest::upload::UploadService;
 
 /// The time allowed for a request's headers, including the idle time before them.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The buffer of a connection without one of the port's own slots. It limits the size of the request's headers, because
+/// there can be thousands of such connections.
+const SMALL_BUFFER_BYTES: usize = 16 * 1024;
+
+/// What the routes that publish need.
+#[derive(Debug)]
+pub(crate) struct Publishers {
+    pub uploads: UploadService,
+    pub publishing: Publishing,
+    /// The gRPC port's connection slots, which a fleet borrows.
+    pub client_slots: SharedSlots,
+    pub shed: ShedPushes,
+}
+
 /// The routes, and the means to identify their callers.
 #[derive(Debug)]
 struct Server {
     routes: Router,
+    /// The routes that a connection over the limit may use too.
+    probes: Router,
     trusted: Trusted,
     revocations: Revocations,
+    client_slots: SharedSlots,
+    shed: ShedPushes,
+}
+
+/// Where a connection found room.
+#[derive(Debug)]
+enum Room {
+    Own,
+    Borrowed,
+    OverLimit(Cause),
 }
 
 /// Serves the HTTP port until `stop`, then completes the requests in progress. Omits the routes that publish.
@@ -84,13 +115,15 @@ pub async fn serve(
 pub(crate) async fn serve_with_publishers(
     listener: Listener,
     (probes, queries): (Probes, QueryApi),
-    publishers: Option<(UploadService, Publishing, SharedSlots)>,
+    publishers: Option<Publishers>,
     trusted: Trusted,
     revocations: Revocations,
     stop: CancellationToken,
 ) {
-    let publishers = publishers.map(|(uploads, publishing, client_slots)| {
-        let pool = Arc::new(Pool::new());
+    let (client_slots, shed) =
+        publishers.as_ref().map(|all| (all.client_slots.clone(), all.shed.clone())).unwrap_or_default();
+    let publishers = publishers.map(|Publishers { uploads, publishing, client_slots, shed }| {
+        let pool = Arc::new(Pool::new(shed));
         let uploads = push::routes(queries.clone(), uploads, Arc::clone(&pool));
         uploads.merge(publisher::routes(queries.clone(), publishing, pool, client_slots, stop.clone()))
     });
@@ -102,8 +135,8 @@ pub(crate) async fn serve_with_publishers(
         .merge(watch::routes(queries.clone(), stop.clone()))
         .layer(middleware::from_fn(session::without_password_dialog))
         .layer(middleware::from_fn_with_state(queries.clone(), cluster::check));
-    let routes = probes::routes(probes).merge(api).merge(assets::routes(queries)).merge(liveness());
-    serve_routes(listener, Server { routes, trusted, revocations }, stop).await;
+    let (routes, probes) = (api.merge(assets::routes(queries)), probes::routes(probes).merge(liveness()));
+    serve_routes(listener, Server { routes, probes, trusted, revocations, client_slots, shed }, stop).await;
 }
 
 /// Serves the HTTP port of a replica that is waiting for `unum init`, until `stop`.
@@ -121,33 +154,48 @@ pub async fn serve_founder(
     let render = async move |Extension(caller): Extension<Caller>| {
         if caller.is_trusted { Ok(probes::metrics_text(&metrics)) } else { Err(untrusted_host()) }
     };
-    let routes = Router::new().route("/", get(not_ready.clone())).route("/readyz", get(not_ready));
-    let routes = routes.route("/metrics", get(render)).route("/v1/{*path}", any(no_api)).merge(liveness());
-    serve_routes(listener, Server { routes, trusted, revocations: Revocations::default() }, stop).await;
+    let routes = Router::new().route("/", get(not_ready.clone())).route("/v1/{*path}", any(no_api));
+    let probes = Router::new().route("/readyz", get(not_ready)).route("/metrics", get(render)).merge(liveness());
+    let (revocations, client_slots, shed) = Default::default();
+    serve_routes(listener, Server { routes, probes, trusted, revocations, client_slots, shed }, stop).await;
 }
 
 async fn serve_routes(listener: Listener, mut server: Server, stop: CancellationToken) {
     server.routes = server
         .routes
+        .merge(server.probes.clone())
         .fallback(no_route(StatusCode::NOT_FOUND))
         .method_not_allowed_fallback(no_route(StatusCode::METHOD_NOT_ALLOWED))
+        .layer(middleware::from_fn_with_state(Bodies::new(server.shed.clone()), bodies::charge))
         .layer(middleware::map_response(add_security_headers));
+    server.probes =
+        over_limit::routes(server.probes, server.shed.clone()).layer(middleware::map_response(add_security_headers));
     let (certificates, server) = (listener.certificates(), Arc::new(server));
     let connections = listener.connections(Bounds::of(HTTP_CONNECTIONS_MAX), MemberAddresses::default());
-    let mut served = JoinSet::new();
+    let connections = connections.borrowing_from(server.client_slots.clone());
+    let serve = |connection: Connection, room: Room| {
+        let (certificates, server, stop) = (certificates.clone(), Arc::clone(&server), stop.clone());
+        async move {
+            if let Err(error) = serve_one(connection, room, certificates.as_ref(), &server, stop).await {
+                tracing::debug!(%error, "HTTP connection closed");
+            }
+        }
+    };
+    let (mut served, mut over_limit) = (JoinSet::new(), OverLimit::default());
     loop {
         tokio::select! {
-            came = connections.accept() => {
-                // A rejected connection gets no response, because it is not yet known whether it uses TLS.
-                if let Accepted::Taken(connection) = came {
-                    let (certificates, server, stop) = (certificates.clone(), Arc::clone(&server), stop.clone());
-                    served.spawn(async move {
-                        if let Err(error) = serve_one(connection, certificates.as_ref(), &server, stop).await {
-                            tracing::debug!(%error, "HTTP connection closed");
-                        }
-                    });
+            accepted = connections.accept() => match accepted {
+                Accepted::Taken(connection) => {
+                    let room = if connections.owns(&connection) { Room::Own } else { Room::Borrowed };
+                    served.spawn(serve(connection, room));
                 }
-            }
+                Accepted::Turned(stream, why) => match Connection::over_limit(stream) {
+                    Ok(connection) => {
+                        over_limit.spawn(connection.address(), serve(connection, Room::OverLimit(Cause(why)))).await;
+                    }
+                    Err(error) => tracing::debug!(%error, "HTTP connection closed"),
+                },
+            },
             Some(_) = served.join_next() => {}
             () = stop.cancelled() => break,
         }
@@ -157,6 +205,7 @@ async fn serve_routes(listener: Listener, mut server: Server, stop: Cancellation
 
 async fn serve_one(
     connection: Connection,
+    room: Room,
     certificates: Option<&unum_proto::pki::tls::Certificates>,
     server: &Server,
     stop: CancellationToken,
@@ -185,9 +234,19 @@ async fn serve_one(
         }
         _ => Either::Left(connection),
     };
-    let service = TowerToHyperService::new(Extension(slot).layer(Extension(caller).layer(server.routes.clone())));
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT);
+    if !matches!(room, Room::Own) {
+        builder.max_buf_size(SMALL_BUFFER_BYTES);
+    }
+    let routes = match room {
+        Room::Own | Room::Borrowed => server.routes.clone(),
+        Room::OverLimit(cause) => {
+            builder.keep_alive(false);
+            server.probes.clone().layer(Extension(cause))
+        }
+    };
+    let service = TowerToHyperService::new(Extension(slot).layer(Extension(caller).layer(routes)));
     let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
         served = serving.as_mut() => served,

@@ -66,6 +66,11 @@ impl Problem {
             .with_header(RETRY_AFTER, overload_delay())
     }
 
+    /// A request that was not processed because a limit is reached.
+    pub(super) fn too_many(why: impl Into<String>) -> Self {
+        Self::wrong(why).with_status(StatusCode::TOO_MANY_REQUESTS)
+    }
+
     /// Overrides the status and the code, for example for an oversized or slow request.
     pub(super) fn with_status(self, status: StatusCode) -> Self {
         let (code, state) = self.number;

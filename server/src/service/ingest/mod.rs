@@ -55,7 +55,7 @@ use self::gather::Gather;
 use self::linger::Linger;
 pub use self::outcome::Outcome;
 use self::outcome::{exhausted, not_written, unknown};
-use self::overload::ShedPushes;
+pub(crate) use self::overload::ShedPushes;
 use self::queue::{BATCH_PUSHES, Queue, QueueSender, Ticket, Waiting};
 use self::unchanged::{DeferralWindow, UnchangedPushes};
 use crate::service::audit;
@@ -100,6 +100,7 @@ pub struct IngestService {
     /// Push rate limits per node and per address.
     rates: Arc<RateLimiter>,
     repeats: Arc<UnchangedPushes>,
+    shed: ShedPushes,
 }
 
 impl IngestService {
@@ -110,7 +111,7 @@ impl IngestService {
         let [(own, own_waiting), (relayed, relayed_waiting)] = queue::two(group.replica(), &shed);
         let (group_of_run, limits_of_run) = (group.clone(), limits.clone());
         let (rates, repeats) = Default::default();
-        let service = Self { group, own, relayed, disk, limits, rates, repeats };
+        let service = Self { group, own, relayed, disk, limits, rates, repeats, shed: shed.clone() };
         let (of_repeats, for_large) = (service.clone(), Handle::current());
         let run = async move {
             let (group, quotas) = (group_of_run, Arc::new(Quotas::new(limits_of_run)));
@@ -127,6 +128,11 @@ impl IngestService {
     /// The feature level that this replica has applied.
     pub fn feature_level(&self) -> FeatureLevel {
         self.group.state_reader().newest().level()
+    }
+
+    /// The count that raises the `overloaded` alarm.
+    pub(crate) fn shed(&self) -> ShedPushes {
+        self.shed.clone()
     }
 
     /// The catalog quotas.
@@ -353,6 +359,8 @@ async fn commit(
         quotas.stamped_with_deltas(message, &state, group)
     };
     let pushes: Vec<_> = taken.map(stamped).collect();
+    // Its last holder frees the rows that later entries replace, and this task may run on Raft's thread.
+    drop(state);
     let proposal = Proposal::delta_pushes(clock::now_us(), pushes);
     match tokio::time::timeout_at(deadline, group.propose(&proposal)).await {
         Ok(Ok(outcomes)) => {

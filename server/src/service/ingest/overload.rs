@@ -1,4 +1,4 @@
-//! The `overloaded` alarm, raised while the push queue keeps rejecting pushes.
+//! The `overloaded` alarm, raised while the push queue or the HTTP port keeps refusing requests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,12 +9,12 @@ use unum_raft::{AlarmKind, Group, Route};
 
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// Counts the pushes that found the queue full or timed out in it. Clones share the count.
+/// Counts the requests that were refused for lack of room. Clones share the count.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ShedPushes(Arc<AtomicU64>);
+pub(crate) struct ShedPushes(Arc<AtomicU64>);
 
 impl ShedPushes {
-    pub(super) fn count(&self) {
+    pub(crate) fn count(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 

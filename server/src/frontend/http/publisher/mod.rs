@@ -15,7 +15,6 @@ use axum::routing::post;
 use axum::{Router, middleware};
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
-use tokio::sync::SemaphorePermit;
 use tokio_util::sync::CancellationToken;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::model::{DeltaPush, DiagnosticCode, Invalid, Principal, SchemasSeen, Value};
@@ -24,6 +23,7 @@ use unum_raft::ProposeError;
 
 use super::api::QueryApi;
 use super::auth::Caller;
+use super::bodies::FREE_BYTES;
 use super::problem::{Problem, overload_delay};
 use super::push::blocking;
 use super::push::memory::Pool;
@@ -58,11 +58,10 @@ pub(super) fn routes(
         .route("/v1/ingest/publish", post(publish))
         .route("/v1/ingest/release", post(release))
         .route("/v1/config/read", post(settings::read))
-        .route("/v1/config/watch", post(settings::watch))
+        .route("/v1/config/watch", post(settings::watch).layer(middleware::map_response(without_keep_alive)))
         .route("/v1/config/report", post(report))
         .with_state(Arc::new(PublisherApi { api, publishing, pool, overload: overload.clone(), client_slots, stop }))
         .layer(middleware::map_response_with_state(overload, slow_down_retries))
-        .layer(middleware::map_response(without_keep_alive))
 }
 
 /// States a delay in the refusals of a retry storm, whatever their cause.
@@ -73,22 +72,21 @@ async fn slow_down_retries(State(overload): State<Overload>, mut response: Respo
     response
 }
 
-/// A publisher calls too often to count as idle, so a fleet's open connections would leave none for health checks.
+/// A stream of settings holds its connection's slot, and gives it up when it ends.
 async fn without_keep_alive(mut response: Response) -> Response {
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
 }
 
-/// An authenticated request, which counts toward the limit on HTTP pushes until it is dropped.
-struct Call<'a> {
+/// An authenticated request.
+struct Call {
     who: Principal,
     body: Vec<u8>,
-    _permit: SemaphorePermit<'a>,
 }
 
 impl PublisherApi {
-    /// Like [`Self::receive`], for a write that may be shed. The refusal is not held, because the port has few slots.
-    async fn receive_write(&self, call: &'static str, caller: &Caller, request: Request) -> Result<Call<'_>, Problem> {
+    /// Like [`Self::receive`], for a write that may be shed.
+    async fn receive_write(&self, call: &'static str, caller: &Caller, request: Request) -> Result<Call, Problem> {
         if !self.overload.sheds(call) {
             return self.receive(caller, request).await;
         }
@@ -96,13 +94,12 @@ impl PublisherApi {
         Err(Problem::overloaded(overload::MESSAGE))
     }
 
-    async fn receive(&self, caller: &Caller, request: Request) -> Result<Call<'_>, Problem> {
+    async fn receive(&self, caller: &Caller, request: Request) -> Result<Call, Problem> {
         let (head, body) = request.into_parts();
-        let who = self.api.admit_publisher(caller, &head).await;
-        match who.and_then(|who| Ok((who, self.pool.admit()?))) {
-            Ok((who, permit)) => {
+        match self.api.admit_publisher(caller, &head).await {
+            Ok(who) => {
                 let body = whole(&head, body, MESSAGE_BYTES_MAX, "send a large table in parts").await?;
-                Ok(Call { who, body, _permit: permit })
+                Ok(Call { who, body })
             }
             Err(refused) => {
                 drain(body).await;
@@ -128,13 +125,17 @@ async fn publish(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, Problem> {
-    let mut call = api.receive_write("push", &caller, request).await?;
-    let (body, reservation) = (std::mem::take(&mut call.body), api.pool.reserve_small().await?);
-    // The task owns the reservation, because parsing continues if the client disconnects.
-    let (decoded, mut reservation) = blocking(move || (decode_push(&body), reservation)).await?;
+    let Call { who, body } = api.receive_write("push", &caller, request).await?;
+    let reservation = api.pool.reserve_for_json(body.len()).await?;
+    let (decoded, mut reservation) = if body.len() <= FREE_BYTES {
+        (decode_push(&body), reservation)
+    } else {
+        // The task owns the reservation, because parsing continues if the client disconnects.
+        blocking(move || (decode_push(&body), reservation)).await?
+    };
     let (sequence, push) = decoded?;
     reservation.shrink_to(push.as_ref().map_or(0, value_count) * size_of::<Value>());
-    let reply = api.publishing.publish(&call.who, &caller.host(), sequence, push).await?;
+    let reply = api.publishing.publish(&who, &caller.host(), sequence, push).await?;
     let mut response = respond(&replies::push(&reply));
     if let Some(wire::push_reply::Result::Accepted(accepted)) = reply.result {
         response.headers_mut().insert(REVISION, accepted.revision.into());

@@ -1,7 +1,7 @@
 //! `/v1/config/read` and `/v1/config/watch`: a node's desired settings, once or as a stream of JSON lines.
 //!
-//! A stream lasts as long as its node, so it gives up its slot among the port's few connections and counts as a gRPC
-//! client's connection. While idle, it costs a socket and a timer.
+//! A stream lasts as long as its node, so it never keeps one of the port's own slots, and counts as a gRPC client's
+//! connection. While idle, it costs a socket and a timer.
 
 use std::convert::Infallible;
 use std::sync::Arc;

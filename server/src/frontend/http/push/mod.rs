@@ -31,6 +31,8 @@ use super::request::{change_key, check_encoding, drain_up_to};
 use crate::service::ingest::quota::Limits;
 use crate::service::ingest::upload::{Upload, UploadError, UploadService};
 
+pub(super) const PATH: &str = "/v1/push";
+
 type ParseResult = Result<(Parsed, LazyRows), ParseError>;
 
 #[derive(Debug)]
@@ -42,7 +44,7 @@ struct PushApi {
 
 pub(super) fn routes(api: QueryApi, uploads: UploadService, memory: Arc<Pool>) -> Router {
     let state = PushApi { api, uploads, memory };
-    Router::new().route("/v1/push", post(push)).with_state(Arc::new(state))
+    Router::new().route(PATH, post(push)).with_state(Arc::new(state))
 }
 
 async fn push(State(api): State<Arc<PushApi>>, Extension(caller): Extension<Caller>, request: Request) -> Response {
@@ -55,9 +57,8 @@ async fn push(State(api): State<Arc<PushApi>>, Extension(caller): Extension<Call
 impl PushApi {
     async fn push(&self, caller: &Caller, head: Parts, body: &mut Body) -> Result<Response, Problem> {
         let who = self.api.admit_publisher(caller, &head).await?;
-        let _request = self.memory.admit()?;
         let (input, reservation) = self.receive(caller, &who, head, body).await?;
-        let (input, mut reservation, parsed) = self.parse(input, reservation).await?;
+        let (input, mut reservation, parsed) = self.parse(caller, input, reservation).await?;
         let (table, rows, notes, mut warnings) = match parsed {
             Ok((Parsed { table, notes, warnings, .. }, rows)) => (Some(table), Some(rows), notes, warnings),
             Err(ParseError::EmptyList) => (None, None, Vec::new(), Vec::new()),
@@ -110,7 +111,7 @@ impl PushApi {
             return Err(Problem::wrong(why).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE));
         }
         check_encoding(&head)?;
-        let (body, reservation) = body::receive(body, &self.memory).await?;
+        let (body, reservation) = body::receive(body, &self.memory, &caller.host()).await?;
         Ok((
             Input { head, parameters, node, body, limits: self.uploads.limits(), existing: Existing::pending() },
             reservation,
@@ -120,6 +121,7 @@ impl PushApi {
     /// Parses the body, and again if that needs the table's columns or its values exceed the reservation.
     async fn parse(
         &self,
+        caller: &Caller,
         mut input: Input,
         mut reservation: Reservation,
     ) -> Result<(Input, Reservation, ParseResult), Problem> {
@@ -136,7 +138,7 @@ impl PushApi {
                 return Ok((input, reservation, parsed));
             }
             drop(reservation);
-            reservation = self.memory.reserve_large().await?;
+            reservation = self.memory.reserve_large(&caller.host()).await?;
         }
     }
 }
@@ -225,8 +227,7 @@ fn invalid(error: Invalid) -> Problem {
 
 impl From<Busy> for Problem {
     fn from(_: Busy) -> Self {
-        let why = "this replica is busy with other HTTP pushes; retry later, or use another replica";
-        Self::wrong(why).with_status(StatusCode::TOO_MANY_REQUESTS)
+        Self::too_many("this replica is busy with other HTTP pushes; retry later, or use another replica")
     }
 }
 
