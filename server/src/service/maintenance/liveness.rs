@@ -2,8 +2,8 @@
 //!
 //! A node is stale after one TTL without a push and down after three. Time runs on the leader's monotonic clock from
 //! when it saw the last push applied; a new leader gives every node a full TTL. The proposal identifies that push, so a
-//! concurrent newer push overrides it. Nodes do not age while the cluster cannot accept pushes for lack of a quorum or
-//! disk space.
+//! concurrent newer push overrides it. Nodes do not age while the cluster cannot accept pushes: without a quorum or disk
+//! space, while the leader is suspended, or while it applies a slow entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,6 +21,9 @@ use unum_raft::Group;
 /// The poll interval, which bounds the delay of a status change.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// A longer time between two polls means that the leader was held up, and pushes with it.
+const POLL_GAP_MAX: Duration = Duration::from_secs(1);
+
 /// Maximum status changes per command. The rest wait for the next poll.
 const CHANGES_MAX: usize = 1_000;
 
@@ -36,14 +39,21 @@ pub async fn run(group: Group, disk: DiskSpace) {
             watch = Watch::default();
             continue;
         }
+        // Pushes may wait behind a slow entry. The barrier then waits too, which counts as a pause.
+        if watch.has_expired(Instant::now()) && group.read_barrier(Instant::now() + PROPOSE_TIMEOUT).await.is_err() {
+            watch = Watch::default();
+            continue;
+        }
+        let now = Instant::now();
+        watch.advance(now);
         let state = group.state_reader().newest();
-        if !watch.is_due(&state, Instant::now()) {
+        if !watch.is_due(&state, now) {
             continue;
         }
         // Poll on a blocking thread, because a new leader scans every node, and there may be 100,000.
         let mut looking = std::mem::take(&mut watch);
         let looked = tokio::task::spawn_blocking(move || {
-            let silences = looking.poll(&state, Instant::now());
+            let silences = looking.poll(&state, now);
             (looking, silences)
         });
         let Ok((looked, silences)) = looked.await else { return };
@@ -75,6 +85,7 @@ struct Watch {
     seen: BTreeMap<NodeKey, LastPush>,
     /// Each node's next check, no later than its earliest possible status change.
     due: BTreeSet<(Instant, NodeKey)>,
+    polled_at: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -88,7 +99,19 @@ struct LastPush {
 impl Watch {
     /// Whether any node has changed or is due for a check.
     fn is_due(&self, state: &State, now: Instant) -> bool {
-        !self.nodes.ptr_eq(&state.nodes) || self.due.first().is_some_and(|(due, _)| *due <= now)
+        !self.nodes.ptr_eq(&state.nodes) || self.has_expired(now)
+    }
+
+    fn has_expired(&self, now: Instant) -> bool {
+        self.due.first().is_some_and(|(due, _)| *due <= now)
+    }
+
+    /// Forgives the nodes a pause of the leader, and as much time again, because they back off while it lasts.
+    fn advance(&mut self, now: Instant) {
+        let gap = self.polled_at.replace(now).map_or(Duration::ZERO, |before| now - before);
+        if gap > POLL_GAP_MAX {
+            self.seen.values_mut().for_each(|seen| seen.at = now.min(seen.at + 2 * gap));
+        }
     }
 
     /// Takes note of new pushes; returns the nodes whose status is to change.
@@ -217,6 +240,21 @@ mod tests {
         push(&mut state, 3);
         state.apply(state.revision + 1, Command::Silences { at_us: 0, silences: late });
         assert_eq!(state.nodes.values().next().unwrap().status, NodeStatus::Up);
+    }
+
+    #[test]
+    fn node_does_not_age_while_the_leader_is_paused() {
+        let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
+        push(&mut state, 1);
+        let mut changes_at = |ms: u64| {
+            let now = start + Duration::from_millis(ms);
+            watch.advance(now);
+            Vec::from_iter(watch.poll(&state, now).into_iter().map(|change| change.status))
+        };
+        for ms in [0, 500, 20_000, 20_500, 20_999] {
+            assert_eq!(changes_at(ms), [], "at {ms} ms");
+        }
+        assert_eq!(changes_at(21_000), [NodeStatus::Stale]);
     }
 
     #[test]

@@ -66,8 +66,10 @@ pub async fn run_for_replicas(group: Group) {
 pub(crate) async fn run_for_ephemeral(group: Group, disk: DiskSpace) {
     let mut accepts_pushes_since = Instant::now();
     loop {
+        let waits_since = Instant::now();
         ticker::next(EPHEMERAL_POLL_INTERVAL).await;
-        if !group.leads_with_majority() || disk.exhausted().is_some() {
+        let was_paused = waits_since.elapsed() > 2 * EPHEMERAL_POLL_INTERVAL;
+        if was_paused || !group.leads_with_majority() || disk.exhausted().is_some() {
             accepts_pushes_since = Instant::now();
             continue;
         }
