@@ -27,6 +27,7 @@ mod fleet_config;
 mod grants;
 mod history;
 mod history_retention;
+mod history_totals;
 mod hosts;
 mod input_output;
 mod large_results;

@@ -44,7 +44,9 @@ pub mod watch;
 
 /// Maintenance of the stored counter increases that history queries read.
 pub mod increases {
-    pub use crate::history::increases::{Merge, SampleWriter, discard_invalid, missing_files, summarize};
+    pub use crate::history::increases::{
+        Merge, SampleWriter, discard_invalid, irreplaceable_files, is_valid, missing_files, summarize,
+    };
 }
 
 pub use engine::{CachedLookup, Engine, LookupEligibility, LookupOutcome, Request};

@@ -32,12 +32,7 @@ impl HistorySource {
                 // Open the old store through symlinks, because opening a store deletes damaged files and the old
                 // directory must not change.
                 let links = tempfile::tempdir_in(data_dir)?;
-                for entry in old.join(DIRECTORY).canonicalize()?.read_dir()? {
-                    let entry = entry?;
-                    if entry.path().is_file() {
-                        std::os::unix::fs::symlink(entry.path(), links.path().join(entry.file_name()))?;
-                    }
-                }
+                link_files(&old.join(DIRECTORY).canonicalize()?, links.path())?;
                 archive::copy(&Store::open(links.path(), old_key.as_ref())?, &store, index)?;
             }
             Self::Directory(..) => {}
@@ -50,4 +45,19 @@ impl HistorySource {
             }
         })
     }
+}
+
+/// Mirrors a history directory with symbolic links to its files.
+fn link_files(from: &Path, to: &Path) -> std::io::Result<()> {
+    for entry in from.read_dir()? {
+        let entry = entry?;
+        let link = to.join(entry.file_name());
+        if entry.path().is_file() {
+            std::os::unix::fs::symlink(entry.path(), link)?;
+        } else if entry.file_name() == unum_history::derived::DIRECTORY {
+            std::fs::create_dir(&link)?;
+            link_files(&entry.path(), &link)?;
+        }
+    }
+    Ok(())
 }

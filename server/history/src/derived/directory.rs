@@ -10,15 +10,31 @@ use std::time::Duration;
 use unum_storage::StoreKey;
 
 use super::file::{DerivedFile, Header};
+use crate::file::TEMPORARY_EXTENSION;
 use crate::{Error, Result};
 
 /// The subdirectory of the history directory.
-pub(super) const DIRECTORY: &str = "derived";
+pub const DIRECTORY: &str = "derived";
 
 pub(super) const EXTENSION: &str = "derived";
 
 /// How long after its last change an invalid file may be an unfinished copy.
 const COPY_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// Returns the directory for new files.
+pub(super) fn create(history_directory: &Path) -> Result<PathBuf> {
+    let directory = history_directory.join(DIRECTORY);
+    match fs::create_dir(&directory) {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(Error::io(&directory)(error)),
+        _ => Ok(directory),
+    }
+}
+
+/// A file's name until it is complete. Only its extension then changes.
+pub(super) fn temporary_name(header: &Header, generation: u64) -> String {
+    let (first, last) = header.ids().into_inner();
+    format!("{first:010}-{last:010}-{generation}.{TEMPORARY_EXTENSION}")
+}
 
 pub(super) fn paths(history_directory: &Path) -> Result<HashSet<PathBuf>> {
     let directory = history_directory.join(DIRECTORY);

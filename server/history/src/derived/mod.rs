@@ -1,22 +1,24 @@
 //! Derived files: data that was computed from one table's samples.
 //!
-//! They are local to a replica, and are neither transferred nor backed up. Only summaries are synced, because the
-//! others can be computed again. The caller defines their series and
-//! columns, and decides which files are still valid. They use the same frames and chunks as samples, so they have the
-//! same checksums and encryption.
+//! Each replica computes its own. Only those that cannot be computed again are synced, transferred and backed up. The
+//! caller defines their series and columns, and decides which files are still valid. They use the same frames and
+//! chunks as samples, so they have the same checksums and encryption.
 
 mod directory;
 mod file;
 mod reader;
+mod transfer;
 mod writer;
 
 use std::sync::Arc;
 
+pub use self::directory::DIRECTORY;
 pub(crate) use self::directory::load;
 use self::directory::{EXTENSION, adopt, paths};
 pub(crate) use self::file::Index as DerivedIndex;
 pub use self::file::{Content, DerivedFile, Header};
 pub use self::reader::{DerivedReader, SeriesReader};
+pub use self::transfer::DerivedDownload;
 pub use self::writer::{DerivedWriter, StagedDerived};
 use crate::{Error, Result, Store};
 

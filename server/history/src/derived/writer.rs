@@ -1,7 +1,6 @@
 //! Writes a derived file node by node, buffering one chunk per series.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, NullArray};
@@ -9,10 +8,10 @@ use arrow::datatypes::Fields;
 use unum_proto::model::NodeKey;
 use unum_storage::StoreKey;
 
-use super::directory::{DIRECTORY, EXTENSION};
+use super::directory::{EXTENSION, create, temporary_name};
 use super::file::{Content, DerivedFile, Header, Index};
 use crate::columns::{CELL_BYTES, concatenate, memory_bytes};
-use crate::file::{Cleanup, TEMPORARY_EXTENSION, pieces};
+use crate::file::{Cleanup, pieces};
 use crate::frames::FrameWriter;
 use crate::index::Chunk;
 use crate::{Error, Result, Store, chunk};
@@ -41,15 +40,7 @@ impl DerivedWriter {
     /// # Errors
     /// If the file cannot be created.
     pub fn create(store: &Store, header: Header, series: Vec<Fields>) -> Result<Self> {
-        let directory = store.directory().join(DIRECTORY);
-        if let Err(error) = fs::create_dir(&directory)
-            && error.kind() != ErrorKind::AlreadyExists
-        {
-            return Err(Error::io(&directory)(error));
-        }
-        let (first, last) = header.ids().into_inner();
-        let name = format!("{first:010}-{last:010}-{}.{TEMPORARY_EXTENSION}", store.new_generation());
-        let cleanup = Cleanup(directory.join(name));
+        let cleanup = Cleanup(create(store.directory())?.join(temporary_name(&header, store.new_generation())));
         Ok(Self {
             header,
             frames: FrameWriter::create(&cleanup.0, store.key())?,
@@ -143,8 +134,8 @@ impl DerivedWriter {
 /// A complete derived file under its temporary name. Dropping it deletes the file.
 #[derive(Debug)]
 pub struct StagedDerived {
-    file: DerivedFile,
-    cleanup: Cleanup,
+    pub(super) file: DerivedFile,
+    pub(super) cleanup: Cleanup,
 }
 
 impl StagedDerived {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tonic::transport::Channel;
 use unum_proto::wire;
 use unum_proto::wire::history_transfer_client::HistoryTransferClient;
+use unum_proto::wire::totals_transfer_client::TotalsTransferClient;
 
 use super::channels::{Destination, Purpose};
 use super::peer_client::{PeerClient, PeerError, with_timeout};
@@ -38,15 +39,49 @@ pub struct HistoryFile {
     pub digest: u64,
 }
 
+/// A replica's file with one table's counter increases between two samples.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TotalsFile {
+    /// Identifies the file until the replica restarts.
+    pub id: u64,
+    pub table: String,
+    pub first_sample: u64,
+    pub last_sample: u64,
+    /// Its decrypted size.
+    pub bytes: u64,
+}
+
 impl PeerClient {
+    fn history_channel(&self, to: Destination<'_>, purpose: Purpose) -> Result<(Channel, String), PeerError> {
+        self.channels.channel(to, purpose).map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))
+    }
+
     fn history_client(
         &self,
         to: Destination<'_>,
         purpose: Purpose,
     ) -> Result<(HistoryTransferClient<Channel>, String), PeerError> {
-        let channel = self.channels.channel(to, purpose);
-        let (channel, addr) = channel.map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))?;
-        Ok((HistoryTransferClient::new(channel), addr))
+        self.history_channel(to, purpose).map(|(channel, addr)| (HistoryTransferClient::new(channel), addr))
+    }
+
+    /// Lists a member's files with totals of expired samples.
+    #[doc(hidden)]
+    pub async fn list_totals(&self, to: Destination<'_>) -> Result<Vec<TotalsFile>, PeerError> {
+        let (cluster_id, from) = (self.cluster_id.get(), self.me.into());
+        let request = wire::ListTotalsRequest { cluster_id, from, to: to.replica.into() };
+        let (channel, addr) = self.history_channel(to, Purpose::Leader)?;
+        let reply = with_timeout(&addr, LIST_TIMEOUT, TotalsTransferClient::new(channel).list(request)).await?;
+        Ok(reply.files.into_iter().map(Into::into).collect())
+    }
+
+    /// Reads the next part of such a file. It is empty at the end.
+    #[doc(hidden)]
+    pub async fn read_totals(&self, to: Destination<'_>, file: &TotalsFile, offset: u64) -> Result<Vec<u8>, PeerError> {
+        let (cluster_id, from, file) = (self.cluster_id.get(), self.me.into(), Some(file.clone().into()));
+        let request = wire::ReadTotalsRequest { cluster_id, from, to: to.replica.into(), file, offset };
+        let (channel, addr) = self.history_channel(to, Purpose::Snapshot)?;
+        Ok(with_timeout(&addr, READ_TIMEOUT, TotalsTransferClient::new(channel).read(request)).await?.data)
     }
 
     /// Lists a member's files of these blocks.
@@ -93,5 +128,17 @@ impl From<HistoryFile> for wire::HistoryFile {
 impl From<wire::HistoryFile> for HistoryFile {
     fn from(wire::HistoryFile { is_block, id, samples, base, bytes, digest }: wire::HistoryFile) -> Self {
         Self { is_block, id, samples, base, bytes, digest }
+    }
+}
+
+impl From<TotalsFile> for wire::TotalsFile {
+    fn from(TotalsFile { id, table, first_sample, last_sample, bytes }: TotalsFile) -> Self {
+        Self { id, table, first_sample, last_sample, bytes }
+    }
+}
+
+impl From<wire::TotalsFile> for TotalsFile {
+    fn from(wire::TotalsFile { id, table, first_sample, last_sample, bytes }: wire::TotalsFile) -> Self {
+        Self { id, table, first_sample, last_sample, bytes }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) mod validate;
 
 pub use bootstrap_client::{BootstrapClient, BootstrapRequest};
 pub use channels::{Channels, Destination};
-pub use history::{HistoryFile, Inventory};
+pub use history::{HistoryFile, Inventory, TotalsFile};
 pub use network::Network;
 pub use peer_client::{Kill, PeerClient, PeerError, Report, ReportAnswer, stores_from_wire, stores_to_wire};
 pub use store_ids::{Peers, wiped};

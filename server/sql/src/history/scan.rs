@@ -46,7 +46,7 @@ async fn start(request: Request) -> Result<Scanner, Error> {
     };
     request.warn_of_conversions(&samples);
     let store = files::store(view, &samples).await?;
-    let Some(plan) = increases::scan::Plan::new(&request, &store, &samples).await else {
+    let Some(plan) = increases::scan::Plan::new(&request, &store, &samples).await? else {
         return Ok(Scanner::Versions(Box::new(versions::Scanner::start(request, store, pruning, samples).await?)));
     };
     let nodes = request.nodes(&store, &pruning, &samples, plan.summaries()).await?;

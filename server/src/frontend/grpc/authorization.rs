@@ -196,7 +196,8 @@ mod tests {
             }
         }
         // These are served only on the peer port.
-        let of_peers = ["/unum.v1.Replica/", "/unum.v1.HistoryTransfer/", "/unum.v1.Founding/Found"];
+        let of_peers =
+            ["/unum.v1.Replica/", "/unum.v1.HistoryTransfer/", "/unum.v1.TotalsTransfer/", "/unum.v1.Founding/Found"];
         methods.retain(|method| !of_peers.iter().any(|prefix| method.starts_with(prefix)));
         let known = |method: &String| METHODS.iter().any(|(known, _)| known == method);
         assert!(methods.len() >= 11, "{methods:?}");

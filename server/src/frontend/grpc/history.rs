@@ -1,4 +1,4 @@
-//! The `unum.v1.HistoryTransfer` service, with which replicas copy history files from each other.
+//! The services `unum.v1.HistoryTransfer` and `unum.v1.TotalsTransfer`, with which replicas copy history files from each other.
 
 use tonic::{Request, Response, Status};
 use unum_proto::wire;
@@ -10,7 +10,7 @@ use super::service::service;
 use super::status::from_inbound;
 use crate::service::history::{BLOCKS_PER_LIST_MAX, HistoryService};
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct HistoryApi {
     pub(super) group: Group,
     pub(super) history: HistoryService,
@@ -60,6 +60,39 @@ impl HistoryApi {
         self.authorize(&request, cluster_id, from, to)?;
         let file = file.ok_or_else(|| Status::invalid_argument("the request names no file"))?;
         let data = self.history.read(&file.into(), offset).await;
+        let data = data.map_err(|error| Status::failed_precondition(error.to_string()))?;
+        Ok(Response::new(wire::ReadHistoryReply { data }))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct TotalsApi(pub(super) HistoryApi);
+
+service! {
+    impl wire::totals_transfer_server::TotalsTransfer => TotalsApi;
+    fn list(wire::ListTotalsRequest) -> wire::ListTotalsReply;
+    fn read(wire::ReadTotalsRequest) -> wire::ReadHistoryReply;
+}
+
+impl TotalsApi {
+    async fn list(&self, request: Request<wire::ListTotalsRequest>) -> Result<Response<wire::ListTotalsReply>, Status> {
+        let wire::ListTotalsRequest { cluster_id, from, to } = *request.get_ref();
+        self.0.authorize(&request, cluster_id, from, to)?;
+        // There can be thousands, and this is Raft's thread.
+        let history = self.0.history.clone();
+        let files =
+            tokio::task::spawn_blocking(move || history.totals_files().into_iter().map(Into::into).collect()).await;
+        Ok(Response::new(wire::ListTotalsReply { files: files.map_err(|error| Status::internal(error.to_string()))? }))
+    }
+
+    async fn read(
+        &self,
+        request: Request<wire::ReadTotalsRequest>,
+    ) -> Result<Response<wire::ReadHistoryReply>, Status> {
+        let wire::ReadTotalsRequest { cluster_id, from, to, file, offset } = request.get_ref().clone();
+        self.0.authorize(&request, cluster_id, from, to)?;
+        let file = file.ok_or_else(|| Status::invalid_argument("the request names no file"))?;
+        let data = self.0.history.read_totals(&file.into(), offset).await;
         let data = data.map_err(|error| Status::failed_precondition(error.to_string()))?;
         Ok(Response::new(wire::ReadHistoryReply { data }))
     }

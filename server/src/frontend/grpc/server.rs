@@ -22,6 +22,7 @@ use unum_proto::wire::replica_server::ReplicaServer;
 use unum_proto::wire::sessions_server::SessionsServer;
 use unum_proto::wire::settings_server::SettingsServer;
 use unum_proto::wire::tables_server::TablesServer;
+use unum_proto::wire::totals_transfer_server::TotalsTransferServer;
 use unum_proto::wire::upgrade_server::UpgradeServer;
 use unum_raft::Group;
 use unum_raft::transport::REPLICA_MESSAGE_BYTES_MAX;
@@ -35,7 +36,7 @@ use super::cluster::ClusterHeader;
 use super::collectors::CollectorsApi;
 use super::config::ConfigApi;
 use super::export::ExportApi;
-use super::history::HistoryApi;
+use super::history::{HistoryApi, TotalsApi};
 use super::ingest::IngestApi;
 use super::limits::{PortRole, connections, limited};
 use super::query::QueryApi;
@@ -112,8 +113,9 @@ pub async fn serve_peers(
     let founding = BootstrapApi { asks: PortRole::Peers, group: Bootstrapped::Already(group.cluster_id()) };
     // Resolve members' addresses, so that they are recognized before their first message.
     let look_up = look_up(group.clone(), members.clone());
-    let history = HistoryTransferServer::new(HistoryApi { group: group.clone(), history })
-        .max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let history = HistoryApi { group: group.clone(), history };
+    let totals = TotalsTransferServer::new(TotalsApi(history.clone())).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let history = HistoryTransferServer::new(history).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let replica = ReplicaServer::new(ReplicaApi { group, ingest, query, members })
         .max_decoding_message_size(REPLICA_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(REPLICA_MESSAGE_BYTES_MAX);
@@ -128,6 +130,7 @@ pub async fn serve_peers(
         .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::attach_caller(request))))
         .add_service(replica)
         .add_service(history)
+        .add_service(totals)
         .add_service(admin)
         .add_service(FoundingServer::new(founding))
         .serve_with_incoming_shutdown(accepted, stop.cancelled_owned());

@@ -2,15 +2,21 @@
 //!
 //! The data of such a backup is [`HISTORY_MAGIC`] followed by parts: first the catalog, then each file, decrypted. A part
 //! starts with its length as a little-endian `u64`. The backup's own checksums detect damage and truncation.
+//!
+//! From feature level 5 on, the files with totals of expired samples come last. Their lengths have the highest bit set.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read};
+use std::sync::Arc;
 
 use tokio::time::Instant;
 use unum_catalog::State;
 use unum_catalog::history::History;
+use unum_history::derived::DerivedFile;
 use unum_history::{PinnedUnit, Store};
+use unum_proto::model::FeatureLevel;
 use unum_sdk::backup::HISTORY_MAGIC;
+use unum_sql::increases::{irreplaceable_files, is_valid};
 
 use super::HistoryService;
 use super::transfer::{Files, describe};
@@ -19,22 +25,37 @@ use super::upkeep::matches_index;
 /// The number of bytes copied at a time.
 const PIECE_BYTES: usize = 256 * 1024;
 
+/// Marks the length of a file with totals.
+const TOTALS_BIT: u64 = 1 << 63;
+
+#[derive(Debug, Clone)]
+enum File {
+    Samples(PinnedUnit),
+    Totals(Arc<DerivedFile>),
+}
+
 /// The files of a backup in progress. They stay on disk until they have been read.
 #[derive(Debug)]
 pub struct Archive {
-    files: VecDeque<PinnedUnit>,
+    files: VecDeque<File>,
     /// The read position in the first file.
     offset: u64,
 }
 
 impl HistoryService {
-    /// Pins the files of all samples of a state.
+    /// Pins the files of all samples and totals of a state.
     ///
     /// # Errors
     /// When this replica lacks some of them.
     pub async fn archive(&self, state: &State, deadline: Instant) -> Result<Archive, String> {
         self.wait_for_writes(state.revision, deadline).await;
         let history = state.history().clone();
+        // Release 0.4.0 must be able to restore a backup of an earlier level.
+        let has_totals = state.level() >= FeatureLevel::V5 && !history.summarized_blocks().is_empty();
+        if has_totals && self.lacks_totals().await {
+            return Err("this replica has yet to copy the totals of expired samples".into());
+        }
+        let totals = if has_totals { irreplaceable_files(&self.store, &history) } else { Vec::new() };
         let purged = history.clone();
         let purge = move |store: &Store| purged.purges().try_for_each(|(table, through)| store.purge(table, through));
         self.blocking(purge).await.map_err(|error| error.to_string())?;
@@ -46,7 +67,10 @@ impl HistoryService {
         let described: Vec<_> = files.iter().map(|file| describe(&file.info())).collect();
         let present = Files::of(&described);
         match history.samples().filter(|sample| !sample.is_lost && !present.can_rebuild(sample.id)).count() {
-            0 => Ok(Archive { files: files.into(), offset: 0 }),
+            0 => {
+                let files = files.into_iter().map(File::Samples).chain(totals.into_iter().map(File::Totals));
+                Ok(Archive { files: files.collect(), offset: 0 })
+            }
             missing => Err(format!("this replica lacks the files of {missing} samples")),
         }
     }
@@ -64,15 +88,23 @@ impl Archive {
     /// When a file cannot be read or is corrupt.
     pub async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         let Some(file) = self.files.front().cloned() else { return Ok(None) };
-        let (offset, bytes) = (self.offset, file.info().bytes);
-        let data = tokio::task::spawn_blocking(move || file.read(offset, PIECE_BYTES)).await;
+        let offset = self.offset;
+        let (bytes, mark) = match &file {
+            File::Samples(file) => (file.info().bytes, 0),
+            File::Totals(file) => (file.bytes(), TOTALS_BIT),
+        };
+        let read = move || match file {
+            File::Samples(file) => file.read(offset, PIECE_BYTES),
+            File::Totals(file) => file.read_part(offset, PIECE_BYTES),
+        };
+        let data = tokio::task::spawn_blocking(read).await;
         let data = data.map_err(io::Error::other)?.map_err(io::Error::other)?;
         self.offset += data.len() as u64;
         if self.offset >= bytes {
             self.files.pop_front();
             self.offset = 0;
         }
-        Ok(Some(if offset == 0 { [&bytes.to_le_bytes()[..], &data].concat() } else { data }))
+        Ok(Some(if offset == 0 { [&(bytes | mark).to_le_bytes()[..], &data].concat() } else { data }))
     }
 }
 
@@ -95,14 +127,27 @@ pub fn catalog_of(data: &mut impl Read) -> io::Result<impl Read> {
 /// # Errors
 /// When a file is damaged, does not match the index or cannot be written.
 pub fn restore(data: &mut impl Read, store: &Store, history: &History) -> io::Result<()> {
-    while let Some(bytes) = next_length(data)? {
-        let mut download = store.receive(bytes).map_err(io::Error::other)?;
-        let (mut file, mut piece) = (data.by_ref().take(bytes), Vec::new());
-        while file.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece)? > 0 {
-            download.write(&piece).map_err(io::Error::other)?;
-            piece.clear();
-        }
-        download.install(|info| matches_index(info, history)).map_err(io::Error::other)?;
+    while let Some(length) = next_length(data)? {
+        let bytes = length & !TOTALS_BIT;
+        let installed = if length & TOTALS_BIT == 0 {
+            let mut download = store.receive(bytes).map_err(io::Error::other)?;
+            copy_part(data.by_ref().take(bytes), |piece| download.write(piece))?;
+            download.install(|info| matches_index(info, history)).map(drop)
+        } else {
+            let mut download = store.receive_derived(bytes).map_err(io::Error::other)?;
+            copy_part(data.by_ref().take(bytes), |piece| download.write(piece))?;
+            download.install(|header| is_valid(store, history, header))
+        };
+        installed.map_err(io::Error::other)?;
+    }
+    Ok(())
+}
+
+fn copy_part(mut part: impl Read, mut write: impl FnMut(&[u8]) -> Result<(), unum_history::Error>) -> io::Result<()> {
+    let mut piece = Vec::new();
+    while part.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece)? > 0 {
+        write(&piece).map_err(io::Error::other)?;
+        piece.clear();
     }
     Ok(())
 }
@@ -123,6 +168,16 @@ pub fn copy(from: &Store, to: &Store, history: &History) -> Result<(), unum_hist
             Err(error) if !file.info().is_corrupt => return Err(error),
             // Skip the file. The caller detects missing samples by counting those that were copied.
             Ok(_) | Err(_) => {}
+        }
+    }
+    for file in irreplaceable_files(from, history).iter().filter(|file| is_valid(to, history, file.header())) {
+        let mut download = to.receive_derived(file.bytes())?;
+        let mut offsets = (0..file.bytes()).step_by(PIECE_BYTES);
+        let copied = offsets.try_for_each(|offset| download.write(&file.read_part(offset, PIECE_BYTES)?));
+        match copied.and_then(|()| download.install(|_| true)) {
+            // Queries warn of the totals that are missing.
+            Ok(()) | Err(unum_history::Error::Corrupt { .. }) => {}
+            Err(error) => return Err(error),
         }
     }
     Ok(())

@@ -117,16 +117,24 @@ async fn download(service: &HistoryService, member: &Member, file: &HistoryFile)
     let mut download = service.blocking(move |store| store.receive(bytes)).await?;
     let mut offset = 0;
     while offset < bytes {
-        let part = service.group.peer_client().read_history(to, file, offset).await?;
-        let length = part.len() as u64;
-        if length == 0 {
-            return Err(PeerError::NoAnswer(format!("{} sent only {offset} of {bytes} bytes", member.addr)).into());
-        }
+        let part = read_part(member, service.group.peer_client().read_history(to, file, offset)).await?;
+        offset += part.len() as u64;
         download = service.blocking(move |_| download.write(&part).map(|()| download)).await?;
-        offset += length;
-        metrics::counter!("unum_history_fetched_bytes_total").increment(length);
-        tokio::time::sleep(Duration::from_secs_f64(length as f64 / BYTES_PER_S_MAX)).await;
     }
     let history = service.index();
     service.blocking(move |_| download.install(|info| matches_index(info, &history)).map(drop)).await
+}
+
+/// Awaits a part of an unfinished file, within the limit on the transfer rate.
+pub(super) async fn read_part(
+    member: &Member,
+    read: impl Future<Output = Result<Vec<u8>, PeerError>>,
+) -> Result<Vec<u8>, PeerError> {
+    let part = read.await?;
+    if part.is_empty() {
+        return Err(PeerError::NoAnswer(format!("{} sent less than the whole file", member.addr)));
+    }
+    metrics::counter!("unum_history_fetched_bytes_total").increment(part.len() as u64);
+    tokio::time::sleep(Duration::from_secs_f64(part.len() as f64 / BYTES_PER_S_MAX)).await;
+    Ok(part)
 }

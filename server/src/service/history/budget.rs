@@ -1,9 +1,7 @@
 //! Keeps the history within its size limit. The oldest samples go first, and their totals later.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use tokio::time::Instant;
 use unum_catalog::history::History;
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::history_step::Kind as Step;
@@ -13,25 +11,13 @@ use super::HistoryService;
 /// The share of the limit that totals may keep while samples expire.
 const TOTALS_PERCENT_MAX: u64 = 75;
 
-/// How long a replica may stay well above the limit before it deletes its own totals. The leader acts much sooner.
-const OVERRUN_TIME_MAX: Duration = Duration::from_secs(600);
-
-/// Frees space if the files of this replica exceed the limit. The summaries of `history` must be written.
-///
-/// The leader proposes one step. Any replica deletes its oldest totals if they keep it above the limit, which happens
-/// when the leader joined later and lacks them. `within_at` is when there was last no such excess.
-pub(super) async fn enforce(service: &HistoryService, history: &History, within_at: &mut Instant) {
-    let sizes = Sizes::of(service, history);
+/// On the leader, proposes a step if its files exceed the limit. The summaries of `history` must be written.
+pub(super) async fn enforce(service: &HistoryService, history: &History) {
     if service.group.leads_with_majority()
-        && let Some(step) = sizes.step(service.group.state_reader().newest().level())
+        && let Some(step) = Sizes::of(service, history).step(service.group.state_reader().newest().level())
         && service.propose(step).await
     {
         tracing::info!(?step, "expired history early to stay within its size limit");
-    }
-    match sizes.overrun() {
-        None => *within_at = Instant::now(),
-        Some(last) if within_at.elapsed() > OVERRUN_TIME_MAX => service.discard_totals(history, last),
-        Some(_) => {}
     }
 }
 
@@ -79,12 +65,6 @@ impl Sizes {
         }
     }
 
-    /// The last block of the totals that exceed the limit by more than replicas usually differ.
-    fn overrun(&self) -> Option<u64> {
-        let bytes = self.retained + self.summarized.values().sum::<u64>();
-        last_to_free(&self.summarized, bytes.saturating_sub(self.limit).saturating_sub(self.limit / 8))
-    }
-
     fn step(&self, level: FeatureLevel) -> Option<Step> {
         let totals: u64 = self.summarized.values().sum();
         let excess = (self.retained + totals).saturating_sub(self.limit);
@@ -113,14 +93,6 @@ fn last_to_free(blocks: &BTreeMap<u64, u64>, mut bytes: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_replica_deletes_only_the_totals_that_keep_it_well_above_the_limit() {
-        for (retained, summarized, expected) in [(1000, 12, None), (1000, 75, Some(62)), (5000, 0, None)] {
-            let summarized = (0..summarized).map(|block| (block, 10)).collect();
-            assert_eq!(Sizes { limit: 1000, retained, expirable: BTreeMap::new(), summarized }.overrun(), expected);
-        }
-    }
 
     #[test]
     fn samples_give_way_to_totals_until_those_fill_their_share() {

@@ -6,13 +6,14 @@
 //! - `budget`: chooses the blocks to summarize or expire, so that the history fits its size limit.
 //! - `derived`: stores the increases of counters, and rebuilds missing ones.
 //! - `backfill`: copies missing samples from other members, and commits those that no member has as lost.
+//! - `totals`: copies the totals of expired samples from other members.
 //! - `recovery`: notices files that disappear or return, and commits lost samples as found.
 //! - `space`: deletes expired files, and gives up the oldest blocks when the disk is nearly full.
 //! - `health`: metrics, and alarms for late or lost samples and early expiry.
 //! - `transfer`: serves the files to other members.
 //! - [`archive`]: the files in backups and recovery.
 //! - `export`: the history as plain Parquet files.
-//! - `removal`: keeps a membership change from removing the only copy of a sample.
+//! - `removal`: keeps a membership change from removing the only copy of a sample or its totals.
 
 pub mod archive;
 mod backfill;
@@ -24,6 +25,7 @@ mod recovery;
 mod removal;
 mod sampler;
 mod space;
+mod totals;
 mod transfer;
 mod upkeep;
 mod writer;
@@ -69,6 +71,7 @@ pub struct HistoryService {
     export_slots: Arc<Semaphore>,
     /// Holds the catalog state of the latest sample until the rule evaluator consumes it.
     unevaluated: watch::Sender<Option<Arc<State>>>,
+    totals: watch::Sender<totals::Progress>,
     /// The setting `sql.hide_history_schemas`.
     pub(crate) hides_schemas: bool,
 }
@@ -115,6 +118,7 @@ impl HistoryService {
             writes_slowly: Arc::default(),
             export_slots,
             unevaluated,
+            totals: watch::Sender::default(),
             hides_schemas: false,
         })
     }
@@ -126,6 +130,7 @@ impl HistoryService {
         tasks.spawn("history upkeep", upkeep::run(self.clone()));
         tasks.spawn("history increases", derived::run(self.clone()));
         tasks.spawn("history backfill", backfill::run(self.clone()));
+        tasks.spawn("history totals", totals::run(self.clone()));
         tasks.spawn("history recovery", recovery::run(self.clone()));
         tasks.spawn("history space", space::run(self.clone()));
         tasks.spawn("history health", health::run(self.clone()));

@@ -1,20 +1,21 @@
-//! Keeps a membership change from removing the only copy of a sample.
+//! Keeps a membership change from removing the only copy of a sample or its totals.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::timeout;
-use unum_catalog::history::samples_of;
-use unum_proto::model::ReplicaId;
+use unum_catalog::history::{History, samples_of};
+use unum_proto::model::{FeatureLevel, ReplicaId};
 use unum_raft::transport::Destination;
 use unum_raft::{Group, Member};
 
+use super::totals::Coverage;
 use super::transfer::{BLOCKS_PER_LIST_MAX, Files};
 
 /// Timeout for listing a member's history files. It is short, because the member being removed is often unreachable.
 const LIST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Checks that the other members have every sample that `leaving` has. An unreachable member may always leave.
+/// Checks that the other members have every sample and total that `leaving` has. An unreachable member may always leave.
 ///
 /// # Errors
 /// Names a sample that would be lost.
@@ -41,5 +42,29 @@ pub async fn check_removal(group: &Group, leaving: ReplicaId) -> Result<(), Stri
             ));
         }
     }
-    Ok(())
+    check_totals(group, &history, own, &others).await
+}
+
+async fn check_totals(group: &Group, history: &History, leaving: &Member, others: &[Member]) -> Result<(), String> {
+    if history.summarized_blocks().is_empty() {
+        return Ok(());
+    }
+    let list = async |member: &Member| {
+        let to = Destination { replica: member.id, addr: &member.addr };
+        timeout(LIST_TIMEOUT, group.peer_client().list_totals(to)).await.ok()?.ok()
+    };
+    let (own, others) = tokio::join!(list(leaving), join_all(others.iter().map(list)));
+    // A member of version 0.4.0 cannot list its totals, but may have them.
+    if others.contains(&None) && group.state_reader().newest().level() < FeatureLevel::V5 {
+        return Ok(());
+    }
+    let others = Coverage::of(others.iter().flatten().flatten());
+    match own.iter().flatten().find_map(|file| others.lacks(file, history).next()) {
+        None => Ok(()),
+        Some(id) => Err(format!(
+            "replica {} has the only reachable copy of the totals of history sample {id}; wait until another member \
+             has copied them, or pass --force",
+            leaving.id
+        )),
+    }
 }

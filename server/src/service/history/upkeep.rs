@@ -25,14 +25,14 @@ const MISSING_GRACE: Duration = Duration::from_secs(10);
 pub(super) async fn run(service: HistoryService) {
     let (mut purge_at, mut seal_at) = (Instant::now(), Instant::now());
     let (mut verify_at, mut verified) = (Instant::now() + VERIFY_INTERVAL, None);
-    let (mut complete_at, mut within_limit_at) = (Instant::now(), Instant::now());
+    let mut complete_at = Instant::now();
     loop {
         ticker::next(INTERVAL).await;
         let history = service.index();
         if history.latest().is_none() {
             continue;
         }
-        let missing = service.missing(&history).len() as u64;
+        let missing = service.missing(&history).len() as u64 + service.totals.borrow().missing;
         if missing == 0 {
             complete_at = Instant::now();
         }
@@ -61,7 +61,7 @@ pub(super) async fn run(service: HistoryService) {
             verified = verify_next(&service, verified).await;
             verify_at = Instant::now() + VERIFY_INTERVAL;
         }
-        budget::enforce(&service, &history, &mut within_limit_at).await;
+        budget::enforce(&service, &history).await;
     }
 }
 

@@ -90,6 +90,10 @@ impl Live for LiveReplica {
         self.history.delayed_sample()
     }
 
+    fn lacks_totals(&self) -> BoxFuture<'_, bool> {
+        Box::pin(self.history.lacks_totals())
+    }
+
     fn wait_for_history(&self, revision: u64) -> BoxFuture<'_, ()> {
         Box::pin(self.history.wait_for_writes(revision, Instant::now() + SAMPLE_WAIT_MAX))
     }

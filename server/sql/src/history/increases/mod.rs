@@ -25,5 +25,5 @@ pub(super) mod totals;
 
 pub use self::merge::Merge;
 pub use self::sample::SampleWriter;
-pub use self::schedule::{discard_invalid, missing_files};
-pub use self::summaries::summarize;
+pub use self::schedule::{discard_invalid, is_valid, missing_files};
+pub use self::summaries::{irreplaceable_files, summarize};

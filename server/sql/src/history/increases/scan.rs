@@ -40,8 +40,13 @@ pub(in crate::history) struct Plan {
 impl Plan {
     /// Plans a scan of counter increases. Returns `None` if the request is better served by scanning the row versions
     /// directly.
-    pub(in crate::history) async fn new(request: &Request, store: &Store, samples: &[Sample]) -> Option<Self> {
-        let (selection, Request { view, table, .. }) = (Arc::new(select(request, samples)?), request);
+    pub(in crate::history) async fn new(
+        request: &Request,
+        store: &Store,
+        samples: &[Sample],
+    ) -> Result<Option<Self>, Error> {
+        let Some(selection) = select(request, samples) else { return Ok(None) };
+        let (selection, Request { view, table, .. }) = (Arc::new(selection), request);
         let plan = || {
             let files = if selection.rules.is_stored { store.derived() } else { Vec::new() };
             let buckets = table.summing.as_ref().map(|summing| &summing.buckets);
@@ -55,10 +60,18 @@ impl Plan {
             view.live.wait_for_history(view.state.revision).await;
             pieces = plan();
         }
-        let mut holes = source::uncovered(&selection, &pieces).into_iter().map(|range| &samples[range]);
-        if let Some(hole) =
+        let first_hole = |pieces: &[Piece]| {
+            let mut holes = source::uncovered(&selection, pieces).into_iter().map(|range| &samples[range]);
             holes.find(|hole| hole[1..].iter().any(|one| is_stored(view.state.history(), &table.name, one)))
-        {
+        };
+        if selection.rules.is_stored && !view.reader.is_rule() && first_hole(&pieces).is_some() {
+            let others_have_more = view.live.lacks_totals().await;
+            pieces = plan();
+            if others_have_more && first_hole(&pieces).is_some() {
+                return Err(Error::unavailable("this replica has yet to copy the totals of expired samples"));
+            }
+        }
+        if let Some(hole) = first_hole(&pieces) {
             let (from, to) = (time(hole[0].at_us), time(hole[hole.len() - 1].at_us));
             let message = format!(
                 "the samples from {from} to {to} have expired, and this replica has no totals of them for this query; \
@@ -67,7 +80,7 @@ impl Plan {
             warnings::add(Diagnostic::new(DiagnosticCode::HistoryIncomplete, message).with_table(&table.name));
         }
         let has_files = pieces.iter().any(|piece| matches!(piece, Piece::Stored(_)));
-        (has_files || table.summing.is_some()).then_some(Self { selection, pieces })
+        Ok((has_files || table.summing.is_some()).then_some(Self { selection, pieces }))
     }
 
     /// The files that cover summarized samples. Only they list the nodes of those samples.

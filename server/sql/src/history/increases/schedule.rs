@@ -81,24 +81,25 @@ fn missing_of(store: &Store, history: &History, table: &TableName, through: u64)
 /// Discards derived files that have a different format version, or whose source data was purged, has expired or is no
 /// longer stored on this replica. Those of summarized blocks stay.
 pub fn discard_invalid(store: &Store, history: &History) {
+    store.derived().iter().filter(|file| !is_valid(store, history, file.header())).for_each(|file| file.discard());
+}
+
+/// Whether [`discard_invalid`] would keep a file.
+pub fn is_valid(store: &Store, history: &History, header: &Header) -> bool {
     // Files can be newer than the sample index while a restart replays the Raft log.
     let is_retained = |own: &SampleRef| {
         let is_own = |sample: Option<&Sample>| sample.map(SampleRef::from) == Some(*own);
         is_own(history.summarized(own.id))
             || ((own.id > history.latest_id() || is_own(history.sample(own.id))) && store.has(*own))
     };
-    for file in store.derived() {
-        let Header { version, table, samples, content } = file.header();
-        // While a restart replays the Raft log, the index can still list a summary's samples, or not list them yet.
-        let last = &samples[samples.len() - 1];
-        let is_early = *content == Content::Summary
-            && (last.id > history.latest_id() || history.sample(last.id).map(SampleRef::from) == Some(*last));
-        // Samples expire by block, so check one per block. Skip the file's first sample, which belongs to the previous
-        // block and may expire earlier.
-        let mut own = samples[1..].iter().step_by(BLOCK_SAMPLES as usize).chain(samples.last());
-        let is_purged = history.purged_through(table) >= Some(samples[0].id);
-        if *version != VERSION || is_purged || !(is_early || own.all(is_retained)) {
-            file.discard();
-        }
-    }
+    let Header { version, table, samples, content } = header;
+    // While a restart replays the Raft log, the index can still list a summary's samples, or not list them yet.
+    let last = &samples[samples.len() - 1];
+    let is_early = *content == Content::Summary
+        && (last.id > history.latest_id() || history.sample(last.id).map(SampleRef::from) == Some(*last));
+    // Samples expire by block, so check one per block. Skip the file's first sample, which belongs to the previous
+    // block and may expire earlier.
+    let mut own = samples[1..].iter().step_by(BLOCK_SAMPLES as usize).chain(samples.last());
+    let is_purged = history.purged_through(table) >= Some(samples[0].id);
+    *version == VERSION && !is_purged && (is_early || own.all(is_retained))
 }

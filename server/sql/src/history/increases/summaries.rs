@@ -3,11 +3,14 @@
 //! A summary is the block's derived file without the increases of each series and interval. It still has each series'
 //! total, and each node's increases per interval.
 
+use std::sync::Arc;
+
 use unum_catalog::history::{BLOCK_SAMPLES, History, Sample};
 use unum_history::Store;
-use unum_history::derived::{Content, DerivedWriter};
+use unum_history::derived::{Content, DerivedFile, DerivedWriter};
 use unum_proto::model::{Diagnostic, DiagnosticCode};
 
+use super::schedule::is_valid;
 use super::stored::INCREASES;
 use crate::history::samples::{Selected, describe};
 use crate::mysql::warnings;
@@ -24,6 +27,18 @@ pub fn summarize(store: &Store, history: &History) -> Result<(), unum_history::E
         }
     }
     Ok(())
+}
+
+/// The files with increases that cannot be computed again: those of summarized blocks, and of the interval after one.
+pub fn irreplaceable_files(store: &Store, history: &History) -> Vec<Arc<DerivedFile>> {
+    let mut files = store.derived();
+    files.retain(|file| {
+        let (header, ids) = (file.header(), file.header().ids());
+        header.content != Content::Totals
+            && (history.summarized(*ids.start()).is_some() || history.summarized(*ids.end()).is_some())
+            && is_valid(store, history, header)
+    });
+    files
 }
 
 /// Narrows a range that starts or ends inside a summarized block, whose totals cannot be divided.

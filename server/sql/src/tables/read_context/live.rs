@@ -51,6 +51,12 @@ pub trait Live: std::fmt::Debug + Send + Sync {
     fn delayed_sample(&self) -> Option<u64> {
         None
     }
+    /// Waits, for a limited time, until the replica has copied the totals of expired samples from other members. Returns
+    /// whether it still lacks any.
+    #[doc(hidden)]
+    fn lacks_totals(&self) -> BoxFuture<'_, bool> {
+        std::future::ready(false).boxed()
+    }
     /// Waits, for a limited time, until the replica has written the samples up to a revision.
     fn wait_for_history(&self, _revision: u64) -> BoxFuture<'_, ()> {
         std::future::ready(()).boxed()
