@@ -34,6 +34,10 @@ const STREAMS_PER_CONNECTION_MAX: u32 = 256;
 /// Maximum streams that a peer may reset before it is disconnected. Bulk resets are cheap for it and costly for us.
 const PENDING_RESETS_MAX: usize = 256;
 
+/// Maximum streams that the replica resets for a peer's protocol errors before it disconnects the peer. This is h2's
+/// default, which tonic turns off.
+const LOCAL_RESETS_MAX: usize = 1024;
+
 /// The silence before an HTTP/2 keepalive ping, and the time for its reply. A dead peer is detected after both.
 const PEER_KEEPALIVE: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
 
@@ -96,6 +100,7 @@ pub(super) fn limited(role: PortRole) -> Server {
     Server::builder()
         .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
         .http2_max_pending_accept_reset_streams(Some(PENDING_RESETS_MAX))
+        .http2_max_local_error_reset_streams(Some(LOCAL_RESETS_MAX))
         .http2_keepalive_interval(Some(keepalive_interval))
         .http2_keepalive_timeout(Some(keepalive_timeout))
 }

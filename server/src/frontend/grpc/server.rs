@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
+use tonic_health::ServingStatus;
+use tonic_health::server::HealthReporter;
 use tower::layer::layer_fn;
 use tower::util::{MapRequestLayer, MapResponseLayer};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
@@ -155,9 +157,8 @@ pub async fn serve(
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let publishing = Publishing::new(group, ingest, config);
     let (health, health_service) = tonic_health::server::health_reporter();
-    // The empty name stands for the whole server.
-    for service in std::iter::once("").chain(authorization::services()) {
-        health.set_service_status(service, tonic_health::ServingStatus::Serving).await;
+    for service in health_names() {
+        health.set_service_status(service, ServingStatus::Serving).await;
     }
     let reflection = || {
         let all =
@@ -222,9 +223,24 @@ pub async fn serve(
         .add_service(health_service)
         .add_service(reflection().build_v1()?)
         .add_service(reflection().build_v1alpha()?)
-        .serve_with_incoming_shutdown(accepted, stop.cancelled_owned())
+        .serve_with_incoming_shutdown(accepted, announce_stop(stop, health))
         .await?;
     Ok(())
+}
+
+/// The services whose health can be checked. The empty name stands for the whole server.
+fn health_names() -> impl Iterator<Item = &'static str> {
+    std::iter::once("").chain(authorization::services())
+}
+
+/// Waits for `stop`, and tells those who watch the server's health.
+async fn announce_stop(stop: CancellationToken, mut health: HealthReporter) {
+    stop.cancelled().await;
+    for service in health_names() {
+        health.set_service_status(service, ServingStatus::NotServing).await;
+        // This ends the streams after that status. The server would otherwise wait for them.
+        health.clear_service_status(service).await;
+    }
 }
 
 /// Resolves the members' host names and records their IP addresses.
