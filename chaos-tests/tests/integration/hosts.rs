@@ -131,6 +131,29 @@ async fn disk_usage_matches_df() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn cores_follow_a_resized_machine() -> anyhow::Result<()> {
+    if unavailable(Namespace::unavailable()) {
+        return Ok(());
+    }
+    let (fixture, namespace) = (Fixture::new().await?, Namespace::new(&["mount"])?);
+    let stat = fixture.dir.path().join("stat");
+    let resize = |cores: u64| {
+        let names = std::iter::once(" ".to_owned()).chain((0..cores).map(|core| core.to_string()));
+        let lines: String = names.map(|name| format!("cpu{name} 10 0 10 100 0 0 0 0 0 0\n")).collect();
+        std::fs::write(&stat, format!("{lines}intr 1\nctxt 1\nbtime 1700000000\n"))
+    };
+    resize(3)?;
+    namespace.sh(&["mount", "--bind", &stat.to_string_lossy(), "/proc/stat"])?;
+    let _agent = fixture.agent("a", &namespace.enter(), &[])?;
+    for cores in [3, 8, 1] {
+        resize(cores)?;
+        assert_eq!(node_info_value::<u64>(&fixture.client()?, "a", "cores").await?, cores);
+    }
+    Ok(())
+}
+
 /// An unreadable kernel file must yield NULL, because 0 would look like a measurement.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]

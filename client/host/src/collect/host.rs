@@ -149,7 +149,18 @@ impl HostCollector {
         let seconds = self.refreshed.elapsed().as_secs_f64();
         self.refreshed = Instant::now();
         let measures = self.measures(seconds, whole, facts);
-        row(&HostSample { measures, seconds, started_at_us }, node)
+        let row = row(&HostSample { measures, seconds, started_at_us }, node);
+        self.follow_resize();
+        row
+    }
+
+    /// sysinfo keeps its first list of cores. A new list is also a new baseline, so it is made after a reading.
+    fn follow_resize(&mut self) {
+        if let Some(system) = &mut self.system
+            && self.io_wait.cores().is_some_and(|cores| cores != system.cpus().len())
+        {
+            system.refresh_cpu_list(sysinfo::CpuRefreshKind::nothing().with_usage());
+        }
     }
 
     fn measures<'a>(&'a mut self, seconds: f64, whole: bool, facts: &'a mut HostFacts) -> Measures<'a> {

@@ -16,6 +16,7 @@ pub(super) struct IoWait {
 struct Times {
     iowait: u64,
     total: u64,
+    cores: usize,
 }
 
 impl IoWait {
@@ -35,6 +36,11 @@ impl IoWait {
         Some(100.0 * iowait as f64 / total as f64)
     }
 
+    /// The number of online cores at the last call.
+    pub(super) fn cores(&self) -> Option<usize> {
+        self.before.map(|times| times.cores)
+    }
+
     /// Whether CPU times were readable at the last call. If not, sysinfo returns 0.
     pub(super) fn has_cpu_times(&self) -> bool {
         !files::has_procfs() || self.before.is_some()
@@ -42,8 +48,10 @@ impl IoWait {
 }
 
 fn times() -> Option<Times> {
-    let [user, nice, system, idle, iowait, irq, softirq, steal, ..] = proc::parse_stat(&files::text("/proc/stat")?)?.0;
-    Some(Times { iowait, total: user + nice + system + idle + iowait + irq + softirq + steal })
+    let stat = files::text("/proc/stat")?;
+    let [user, nice, system, idle, iowait, irq, softirq, steal, ..] = proc::parse_stat(&stat)?.0;
+    let cores = stat.lines().skip(1).take_while(|line| line.starts_with("cpu")).count();
+    Some(Times { iowait, total: user + nice + system + idle + iowait + irq + softirq + steal, cores })
 }
 
 /// Processes on the host, as far as `/proc` shows them.
