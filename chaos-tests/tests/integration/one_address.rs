@@ -10,8 +10,9 @@ use anyhow::ensure;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, binary, until};
 use unum_chaos_tests::harness::proxy;
+use unum_chaos_tests::harness::query::{first, reaches};
 use unum_chaos_tests::harness::release::{connection_flags, succeed};
-use unum_client::Client;
+use unum_client::{Client, Node, Setting};
 
 /// Counts its rounds, and returns only if a call fails.
 async fn push_and_read(client: Client, rounds: Arc<AtomicI64>) -> anyhow::Result<()> {
@@ -47,6 +48,28 @@ async fn client_fails_no_call_during_a_rolling_restart() -> anyhow::Result<()> {
         return calls.await?;
     }
     calls.abort();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn node_stays_up_and_gets_settings_when_its_replica_freezes() -> anyhow::Result<()> {
+    const STATUS: &str = "SELECT CONCAT(status, ' since ', status_since) AS s FROM nodes WHERE id = 'a'";
+    let cluster = Cluster::start(3).await?;
+    cluster.make_leader(2).await?;
+    // The first connection goes to replica 1.
+    let address = proxy::balance(cluster.endpoints()).await?;
+    let (client, workers) = (cluster.client(2)?, Setting::new(4_u32));
+    let node = Node::builder([address], "test", "a").interval(Duration::from_secs(2));
+    let _node = node.setting("workers", workers.clone()).start()?;
+    reaches(&client, "SELECT value FROM cluster_config WHERE node_id = 'a'", &["4"]).await?;
+    client.query("SET CONFIG test workers = 5 WAIT 30s").await?;
+    let before: String = first(&client, STATUS, "s").await?;
+
+    cluster.signal(1, "STOP")?;
+    client.query("SET CONFIG test workers = 6").await?;
+    until("the node has the value", async || (workers.get() == 6).then_some(())).await?;
+    assert_eq!(first::<String>(&client, STATUS, "s").await?, before);
     Ok(())
 }
 

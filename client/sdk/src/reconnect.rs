@@ -1,5 +1,6 @@
 //! When and where a node's stream of settings or kill requests is reopened.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -45,10 +46,10 @@ impl Reconnector {
         self.opened_at = Some(Instant::now());
     }
 
-    /// Waits until pushes succeed on another replica. One that is cut off from its cluster keeps its streams open, and
+    /// Waits until pushes succeed on another connection. A replica that is cut off from its cluster keeps its streams open, and
     /// only the pushes notice. Cancel-safe.
     pub(crate) async fn until_left(&mut self, endpoint: &Endpoint) -> Attempt {
-        while self.recoveries.changed().await.is_ok() && self.endpoints.current().addr == endpoint.addr {}
+        while self.recoveries.changed().await.is_ok() && Arc::ptr_eq(&self.endpoints.current(), endpoint) {}
         self.backoff.reset();
         Attempt::Retry(format!("the publisher has left {}", endpoint.addr))
     }

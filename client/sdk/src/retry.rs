@@ -215,15 +215,16 @@ impl<'a> Call<'a> {
 
     /// How long background work waits before it leaves a slow replica. The call has time to leave half of them.
     fn patience(&self) -> Duration {
-        let attempts = u32::try_from(self.endpoints.len() / 2 + 1).unwrap_or(u32::MAX).min(ATTEMPT_TIME_DIVISOR);
+        // A single address can lead to several replicas.
+        let attempts = u32::try_from(self.endpoints.len() / 2 + 1).unwrap_or(u32::MAX).clamp(2, ATTEMPT_TIME_DIVISOR);
         (self.timeout / attempts).max(ATTEMPT_MIN)
     }
 
     fn time_of_attempt(&self, rest: Duration, backoff: &Backoff) -> Time {
         let share = match backoff.is_background() {
-            _ if self.endpoints.len() == 1 => rest,
             true if self.endpoints.may_leave_silent_replica() => rest.min(self.patience()),
             true => rest,
+            false if self.endpoints.len() == 1 => rest,
             false => rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)),
         };
         Time { share, rest, after_death: self.died }

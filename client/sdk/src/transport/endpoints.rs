@@ -59,7 +59,7 @@ impl Replica {
     }
 }
 
-/// The connections that are in use, at most one for each address.
+/// The connections that are in use and have not timed out, at most one for each address.
 type Connections = Arc<Mutex<Vec<Weak<Connection>>>>;
 
 /// The state that a client shares with its publishers.
@@ -267,7 +267,12 @@ impl Endpoints {
     /// Records that `endpoint` has not answered a request that was `sent` then, and returns whether to leave it.
     pub(crate) fn timed_out(&self, endpoint: &Endpoint, sent: Instant) -> bool {
         let mut position = lock(&self.cursor.position);
-        !position.is_at(endpoint) || position.silence.timed_out(self.len(), sent, Instant::now())
+        let leaves = !position.is_at(endpoint) || position.silence.timed_out(self.len(), sent, Instant::now());
+        if leaves {
+            // A stream may keep the connection open. Behind a proxy, a new one can lead to another replica.
+            lock(&self.cursor.connections).retain(|used| used.as_ptr() != Arc::as_ptr(endpoint));
+        }
+        leaves
     }
 
     /// Whether background work has timed out since the last success.
