@@ -26,6 +26,8 @@ async fn sdk_errors_carry_error_codes() -> anyhow::Result<()> {
         assert_eq!(failure.code, code, "{failure}");
         assert!(matches!(client.query(sql).await, Err(Error::Refused(message)) if message == failure.to_string()));
     }
+    let failure = client.execute("SELECT LENGTH(?)", ["x".repeat(1_100_000).into()]).await.unwrap_err();
+    assert!(failure.code == ErrorCode::LimitExceeded && failure.to_string().contains("1048576"), "{failure}");
 
     let kill = until("the query is killed", async || {
         let running =

@@ -64,6 +64,24 @@ async fn setting_is_applied_rejected_rolled_back_restored_after_a_restart_and_re
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
+async fn node_with_more_than_1_mib_of_settings_gets_changes() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?.with_timeout(Duration::from_secs(60));
+    let settings: Vec<_> = (0..300).map(|number| (format!("k{number}"), Setting::new(String::new()))).collect();
+    let node = settings.iter().fold(builder(&cluster, "a"), |node, (key, setting)| node.setting(key, setting.clone()));
+    let node = node.start()?;
+    push_all(&node).await?;
+    let value = "x".repeat(4_000);
+    for some in settings.chunks(10) {
+        let assignments: Vec<_> = some.iter().map(|(key, _)| format!("{key} = '{value}'")).collect();
+        client.query(&format!("SET CONFIG test {} WAIT 30s", assignments.join(", "))).await?;
+        assert!(some.iter().all(|(_, setting)| setting.get() == value), "{}", some[0].0);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn hung_callback_fails_only_its_change_until_it_returns() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;

@@ -88,7 +88,7 @@ impl Client {
         parameters: Vec<Value>,
         session: SqlSession,
     ) -> Result<Query, QueryError> {
-        Ok(Query {
+        let query = Query {
             // Always send an idempotency key, because only the replica knows whether the statement makes a change.
             change_key: format!("{:032x}", rand::random::<u128>()),
             consistency: self.consistency,
@@ -98,7 +98,10 @@ impl Client {
             parameters,
             ..Query::new(sql.to_owned(), 0)
                 .map_err(|too_long| QueryError::with_code(ErrorCode::LimitExceeded, too_long.into()))?
-        })
+        };
+        transport::check_size(&query)
+            .map_err(|too_large| QueryError::with_code(ErrorCode::LimitExceeded, too_large))?;
+        Ok(query)
     }
 
     async fn send_statement(

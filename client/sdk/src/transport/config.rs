@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use tonic::{Code, Streaming};
-use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::model::{ChangeId, ClusterId, ConfigReports, DesiredValue, FeatureLevel, NodeKey, ReportDetails};
 use unum_proto::net::connector::CLUSTER;
 use unum_proto::pki::sealed_secret::SealingKey;
@@ -17,6 +16,9 @@ use super::status::{late, no_answer, to_attempt};
 use crate::Error;
 use crate::attempt::Attempt;
 use crate::config::{ConfigRequest, ConfigUpdate};
+
+/// One message has all of a node's values. They fit, because the default quota for its table of settings is 32 MiB.
+const SETTINGS_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// What a message says about its pending values, besides the values themselves.
 #[derive(Debug, Default)]
@@ -97,7 +99,7 @@ impl ConfigWatch {
     ) -> Result<Self, Attempt> {
         let sealing_key = sealing_key.map(|key| key.as_bytes().to_vec()).unwrap_or_default();
         let request = wire::ConfigWatchRequest { node: Some(node.into()), sealing_key, in_memory, reverts };
-        let mut client = ConfigClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let mut client = ConfigClient::new(endpoint.channel.clone()).max_decoding_message_size(SETTINGS_BYTES_MAX);
         let opened = tokio::time::timeout(time, client.watch(request)).await;
         let opened = opened
             .map_err(|_| Attempt::Retry(no_answer(endpoint, time)))?
@@ -134,7 +136,7 @@ pub(crate) async fn read_settings(
     request: wire::SettingsRequest,
     time: Duration,
 ) -> Result<wire::SettingsReply, Attempt> {
-    let mut client = SettingsClient::new(endpoint.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut client = SettingsClient::new(endpoint.channel.clone()).max_decoding_message_size(SETTINGS_BYTES_MAX);
     let read = tokio::time::timeout(time, client.read(request)).await;
     match read.map_err(|_| Attempt::Retry(no_answer(endpoint, time)))? {
         Ok(reply) => Ok(reply.into_inner()),

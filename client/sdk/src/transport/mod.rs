@@ -58,7 +58,7 @@ pub(crate) use node_stream::{NodeMessage, NodeStream};
 pub use option_names::OptionNames;
 pub(crate) use publish::{PublishStream, register, release};
 #[cfg(feature = "full")]
-pub(crate) use query::execute;
+pub(crate) use query::{check_size, execute};
 #[cfg(feature = "full")]
 pub(crate) use raw_result::{RawResult, Rows};
 pub(crate) use status::no_answer;
