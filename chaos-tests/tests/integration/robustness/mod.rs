@@ -8,6 +8,7 @@ mod catalog;
 mod connections;
 mod http_port;
 mod overload;
+mod own_trouble;
 mod queries;
 mod regressions;
 mod replicas;
