@@ -1,4 +1,4 @@
-"""HTTP requests with TLS and authentication. Each attempt has its own connection."""
+"""HTTP requests with TLS and authentication."""
 
 import base64
 import json
@@ -8,7 +8,7 @@ import socket
 import ssl
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from http.client import BadStatusLine, HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from pathlib import Path
 from typing import Any, NoReturn
@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 from . import errors
 from ._diagnostic import decode_diagnostic
+from ._keep_alive import Connection, KeepAlive, is_reusable_after
 
 DEFAULT_PORT = 7401
 CONNECT_TIMEOUT_S = 3.0
@@ -27,6 +28,9 @@ UNSUPPORTED_STATEMENT = 1290
 CLUSTER_HEADER = "Unum-Cluster"
 # Follows the low byte of the packet length: its high bytes, sequence number 0 and protocol version 10.
 MYSQL_GREETING = "\0\0\0\n"
+
+# The errors of a connection that its peer has closed.
+_CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 
 _ERRORS = {400: errors.ProgrammingError, 413: errors.DataError, 500: errors.InternalError}
 
@@ -219,35 +223,66 @@ class Transport:
         *,
         grace: float = GRACE_S,
         on_connect: Callable[[socket.socket], object] | None = None,
+        keep_alive: KeepAlive | None = None,
     ) -> Iterator[HTTPResponse]:
-        """Makes one attempt and yields its successful response."""
+        """Makes one attempt and yields its successful response.
+
+        The attempt has its own connection, unless it is given `keep_alive`. The request must then be safe to repeat.
+        """
         host, port = self.addresses[replica]
         pinned = {} if self._cluster is None else {CLUSTER_HEADER: self._cluster}
-        connection = HTTPSConnection(host, port, context=self._tls) if self._tls else HTTPConnection(host, port)
-        connection.timeout = min(timeout, CONNECT_TIMEOUT_S)
-        with closing(connection):
-            try:
-                connection.connect()
-            except OSError as error:
-                failure = NotConnectedError(f"cannot connect to {host}:{port}: {error}; {_connect_remedy(error)}")
-                failure._may_pass = isinstance(error, ssl.SSLEOFError) or not isinstance(error, ssl.SSLError)
-                raise failure from error
-            try:
-                connection.sock.settimeout(timeout + grace)
-                if on_connect:
-                    on_connect(connection.sock)
-                # A replica stops reading a large request that it has rejected. Its response gives the reason.
-                with suppress(ConnectionError, ssl.SSLEOFError):
-                    connection.request("POST", path, body, {**self._headers, **pinned, **headers})
-                with connection.getresponse() as response:
-                    self._check_cluster(response, f"{host}:{port}")
-                    self._check(response)
-                    yield response
-            except (OSError, HTTPException, ValueError) as error:
-                if why := _rejection(error):
-                    raise NotConnectedError(f"cannot connect to {host}:{port}: {why}") from None
-                remedy = f"check that the replica runs and that this is its HTTP port ({DEFAULT_PORT} by default)"
-                raise NoResponseError(f"no complete response from {host}:{port}: {error!r:.200}; {remedy}") from error
+
+        def send(http: HTTPConnection) -> HTTPResponse:
+            http.sock.settimeout(timeout + grace)
+            if on_connect:
+                on_connect(http.sock)
+            # A replica stops reading a large request that it has rejected. Its response gives the reason.
+            with suppress(*_CLOSED):
+                http.request("POST", path, body, {**self._headers, **pinned, **headers})
+            return http.getresponse()
+
+        connection = keep_alive.take(replica, self._tls) if keep_alive else None
+        try:
+            if connection:
+                try:
+                    response = send(connection.http)
+                except _CLOSED:
+                    # A replica may close an idle connection at any time, so this is not a failure.
+                    connection.http.close()
+                    connection = None
+            if not connection:
+                connection = self._connect(replica, timeout)
+                response = send(connection.http)
+            with response:
+                self._check_cluster(response, f"{host}:{port}")
+                self._check(response)
+                yield response
+                is_reusable = is_reusable_after(response)
+            if keep_alive and is_reusable:
+                keep_alive.keep(connection)
+                connection = None
+        except (OSError, HTTPException, ValueError) as error:
+            if why := _rejection(error):
+                raise NotConnectedError(f"cannot connect to {host}:{port}: {why}") from None
+            remedy = f"check that the replica runs and that this is its HTTP port ({DEFAULT_PORT} by default)"
+            raise NoResponseError(f"no complete response from {host}:{port}: {error!r:.200}; {remedy}") from error
+        finally:
+            if connection:
+                connection.http.close()
+
+    def _connect(self, replica: int, timeout: float) -> Connection:
+        host, port = self.addresses[replica]
+        tls = self._tls
+        http = HTTPSConnection(host, port, context=tls) if tls else HTTPConnection(host, port)
+        http.timeout = min(timeout, CONNECT_TIMEOUT_S)
+        try:
+            http.connect()
+        except OSError as error:
+            http.close()
+            failure = NotConnectedError(f"cannot connect to {host}:{port}: {error}; {_connect_remedy(error)}")
+            failure._may_pass = isinstance(error, ssl.SSLEOFError) or not isinstance(error, ssl.SSLError)
+            raise failure from error
+        return Connection(http, replica, tls)
 
     def _check_cluster(self, response: HTTPResponse, address: str) -> None:
         """Pins the first cluster that serves a request, because its revisions are meaningless in any other."""

@@ -9,6 +9,7 @@ from typing import Any
 
 from .._attempts import Attempts
 from .._backoff import Backoff
+from .._keep_alive import KeepAlive
 from .._transport import NoResponseError, NotConnectedError, Transport, read_json
 from ..errors import Error, OperationalError, OtherClusterError
 from .system import read_text
@@ -51,6 +52,7 @@ def _attempt_timeout_s(body: bytes) -> float:
 class Api:
     def __init__(self, transport: Transport, stopping: threading.Event, interval_s: float) -> None:
         self.transport = transport
+        self.keep_alive = KeepAlive()
         # Shared by registrations and pushes, which one thread makes.
         self.backoff = Backoff(interval_s)
         # This host's address, as used to reach a replica.
@@ -81,14 +83,20 @@ class Api:
 
     def attempt(self, replica: int, path: str, body: bytes, timeout: float) -> dict[str, Any]:
         try:
-            with self.transport.post(replica, path, body, {}, timeout, grace=0, on_connect=self._note_ip) as response:
-                return read_json(response)
+            with self.transport.post(
+                replica, path, body, {}, timeout, grace=0, on_connect=self._note_ip, keep_alive=self.keep_alive
+            ) as response:
+                reply = read_json(response)
         except Error as error:
             if error.status != 404:
                 raise
             # During a rolling upgrade, another replica can serve the call.
             host, port = self.transport.addresses[replica]
             raise NotConnectedError(f"{host}:{port} has no {path}; upgrade it to 0.4.0 or later") from error
+        # These failures have status 200. Behind a proxy, only a new connection can reach another replica.
+        if reply.get("unavailable") or reply.get("refused"):
+            self.keep_alive.drop()
+        return reply
 
     def _served(self, replica: int, path: str, body: bytes, timeout: float) -> dict[str, Any]:
         """Like `attempt`, but a reply of `unavailable` is an error."""
@@ -114,6 +122,7 @@ class DeadlineApi(Api):
 
     def __init__(self, api: Api, deadline: float, pause_max_s: float) -> None:
         super().__init__(api.transport, api._stopping, pause_max_s)
+        self.keep_alive = api.keep_alive
         self._api = api
         self._deadline = deadline
 

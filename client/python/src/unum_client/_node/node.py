@@ -287,6 +287,8 @@ def _after_fork() -> None:
     frame = inspect.currentframe()
     if _RUNNING and frame and frame.f_back and frame.f_back.f_globals.get("__name__") == "gunicorn.arbiter":
         _LOG.warning("a node was started in gunicorn's master; call its start() in post_worker_init instead")
+    for publisher in _RUNNING:
+        publisher.close_inherited()
     _RUNNING.clear()
 
 

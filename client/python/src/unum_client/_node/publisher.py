@@ -189,6 +189,10 @@ class Publisher:
             message = "node %s: stopping without releasing the lease; it ends after the node's TTL: %s"
             _LOG.warning(message, self._problems.node, error)
 
+    def close_inherited(self) -> None:
+        """Runs in a forked child, and leaves the parent's connection intact."""
+        self._api.keep_alive.close_inherited()
+
     def _stop_when_asked(self) -> None:
         """Releases the lease even while the publisher's thread waits for a frozen replica or a provider."""
         self._stopping.wait()
@@ -208,6 +212,7 @@ class Publisher:
         except (Error, OSError) as error:
             self._release_error = describe(error)
         finally:
+            self._api.keep_alive.close()
             if self._file:
                 self._file.close(self._stop_deadline - time.monotonic())
             self._stopped.set()
