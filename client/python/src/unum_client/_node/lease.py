@@ -7,7 +7,7 @@ import threading
 import time
 from typing import Any
 
-from .._attempts import Attempts
+from .._attempts import INTERACTIVE_PAUSE_MAX_S, Attempts
 from .._backoff import Backoff
 from .._keep_alive import KeepAlive
 from .._transport import NoResponseError, NotConnectedError, Transport, read_json
@@ -118,16 +118,16 @@ class Api:
 
 
 class DeadlineApi(Api):
-    """The calls of a node that is stopping. They are repeated until `deadline`, when `api` no longer makes any."""
+    """Calls that are repeated until `deadline`, even if the node is stopping and `api` no longer makes any."""
 
-    def __init__(self, api: Api, deadline: float, pause_max_s: float) -> None:
-        super().__init__(api.transport, api._stopping, pause_max_s)
+    def __init__(self, api: Api, deadline: float) -> None:
+        super().__init__(api.transport, api._stopping, INTERACTIVE_PAUSE_MAX_S)
         self.keep_alive = api.keep_alive
         self._api = api
         self._deadline = deadline
 
     def call(self, path: str, body: bytes, backoff: Backoff | None = None) -> dict[str, Any]:
-        backoff = backoff or self.backoff
+        # Without a backoff, it tries the other replicas before it waits for an overloaded one.
         attempts = Attempts(self.transport, float("inf"), writes=False, reconnects=True, backoff=backoff)
         untried = len(self.transport.addresses)
         failure: Error = NoResponseError("no time is left of the stop timeout")
@@ -136,16 +136,13 @@ class DeadlineApi(Api):
             # A frozen replica must leave time for the next one.
             timeout = min(left_s / 2 if untried > 0 else left_s, _attempt_timeout_s(body))
             try:
-                reply = self._served(attempts.replica, path, body, timeout)
+                return self._served(attempts.replica, path, body, timeout)
             except Error as error:
                 failure = error
                 pause_s = attempts.record(error)
                 if time.monotonic() + pause_s >= self._deadline:
                     break
                 time.sleep(pause_s)
-            else:
-                backoff.reset()
-                return reply
         raise failure
 
     def _note_ip(self, connection: socket.socket) -> None:
@@ -203,20 +200,6 @@ class Lease:
         accepted: dict[str, Any] = reply["accepted"]
         return accepted
 
-    def release(self, *, remove: bool, deadline: float, replica: int) -> None:
-        """Tries each replica at most once, starting with `replica`."""
+    def release(self, *, remove: bool, deadline: float) -> None:
         body = to_json({"node": self.key, "epoch": self.epoch, "remove": remove})
-        count = len(self._api.transport.addresses)
-        failure: Error = NoResponseError("the release timed out")
-        for number in range(count):
-            # A frozen replica must leave time for the next one.
-            timeout = (deadline - time.monotonic()) / (1 if number == count - 1 else 2)
-            if timeout <= 0:
-                break
-            try:
-                self._api.attempt((replica + number) % count, "/v1/ingest/release", body, timeout)
-            except Error as error:
-                failure = error
-            else:
-                return
-        raise failure
+        DeadlineApi(self._api, deadline).call("/v1/ingest/release", body)

@@ -58,8 +58,7 @@ class Membership:
             try:
                 lease = self._lease_of(slot)
                 lease.acquire()
-                deadline = time.monotonic() + ATTEMPT_TIMEOUT_S
-                lease.release(remove=True, deadline=deadline, replica=self._api.transport.preferred)
+                lease.release(remove=True, deadline=time.monotonic() + ATTEMPT_TIMEOUT_S)
                 is_removed = True
             except HeldError:
                 # The node now belongs to a publisher elsewhere.
@@ -67,13 +66,13 @@ class Membership:
             finally:
                 slot.close(is_removed=is_removed)
 
-    def leave(self, deadline: float, replica: int) -> None:
+    def leave(self, deadline: float) -> None:
         with self._lock:
             self._has_left = True
         is_removed = False
         try:
             if self.lease and self.lease.epoch is not None:
-                self.lease.release(remove=self._options.remove_on_stop, deadline=deadline, replica=replica)
+                self.lease.release(remove=self._options.remove_on_stop, deadline=deadline)
                 is_removed = True
         finally:
             if self._slot:

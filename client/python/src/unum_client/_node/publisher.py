@@ -33,6 +33,8 @@ _LOG = logging.getLogger("unum_client")
 FINISH_SHARE = 0.25
 # The share of the stop timeout that the last push leaves for the release.
 RELEASE_SHARE = 0.2
+# How long the release waits for a cluster that has not been answering pushes.
+OUTAGE_RELEASE_TIMEOUT_S = 0.25
 # How long applied settings wait for their push before the stream starts again.
 CONFIG_PUSH_TIMEOUT_S = 60.0
 # How long the first push waits for the current settings.
@@ -87,6 +89,7 @@ class Publisher:
         self._thread = threading.Thread(target=self._run, name="unum publisher", daemon=True)
         self._pusher: Pusher | None = None
         self._session: Session | None = None
+        self._is_in_outage = False
         self._sweep_at = 0.0
         self._certs_changed_at: dict[str, int] | None = None
 
@@ -202,12 +205,14 @@ class Publisher:
             if self._thread.is_alive():
                 self._thread.join(FINISH_SHARE * self._options.stop_timeout_s)
             transport = self._api.transport
-            replica = transport.preferred + self._thread.is_alive()
+            # A thread that has not finished may be waiting for a frozen replica.
+            transport.preferred = (transport.preferred + self._thread.is_alive()) % len(transport.addresses)
             if self._counter_tables:
-                transport.preferred = replica % len(transport.addresses)
                 self._push_last()
-                replica = transport.preferred
-            self._membership.leave(self._stop_deadline, replica)
+            deadline = self._stop_deadline
+            if self._is_in_outage:
+                deadline = min(deadline, time.monotonic() + OUTAGE_RELEASE_TIMEOUT_S)
+            self._membership.leave(deadline)
             self._release_error = None
         except (Error, OSError) as error:
             self._release_error = describe(error)
@@ -222,12 +227,13 @@ class Publisher:
         deadline = self._stop_deadline - RELEASE_SHARE * options.stop_timeout_s
         try:
             self._reload_certs()
-            api = DeadlineApi(self._api, deadline, options.retry_pause_s)
+            api = DeadlineApi(self._api, deadline)
             lease = self._membership.claim_last(api)
             self._adopt_id(lease)
             pusher = (self._pusher or Pusher(lease)).hand_over(lease)
             last_push = LastPush(api, lease, pusher, self._collector, self._describe_node)
             self._last_push_error = last_push.send(self._counter_tables, deadline, options.retry_pause_s)
+            self._is_in_outage = False
         except Exception as error:  # noqa: BLE001 - the release must follow any failure
             self._last_push_error = describe(error)
         finally:
@@ -324,6 +330,7 @@ class Publisher:
         self._pusher = self._pusher or Pusher(lease)
         snapshots = self._collector.snapshots(collected, is_last=False)
         pushed = self._pusher.push(self._describe_node(lease), snapshots, collected.stale)
+        self._is_in_outage = False
         self._problems.end(PUSH)
         self._collector.pushed(collected, pushed)
         self._session = self._session or Session(lease.key, lease.epoch, pushed.revision)
@@ -345,6 +352,7 @@ class Publisher:
             # After a restore, epochs and revisions start again.
             lease.epoch = None
             transport.unpin()
+        self._is_in_outage = is_outage(error)
         kind = "outage" if is_outage(error) else "lease" if is_transient else "rejection"
         self._problems.begin(PUSH, cause, None if isinstance(error, Error) else error, kind=kind)
         if not is_transient:
