@@ -9,6 +9,7 @@ import signal
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 
 import pytest
@@ -238,6 +239,43 @@ def test_last_push_outlasts_an_election(replicas, new_node, name):
     row["total"] = 2
     node.stop()
     assert select(Client(replicas.endpoints), f"SELECT total FROM cluster_{name}") == [(2,)]
+
+
+def test_release_outlasts_a_lost_quorum(replicas, new_node, name, caplog):
+    leader, endpoints = replicas.leader_first()
+    node = new_node(endpoints=endpoints, remove_on_stop=True, stop_timeout=30).start(wait=30)
+    replicas.kill(leader, min(replicas.described.keys() - {leader}))
+    with ThreadPoolExecutor() as executor:
+        stopped = executor.submit(node.stop)
+        # Longer than the remaining replica holds a call while it waits for a leader.
+        wait([stopped], timeout=8)
+        replicas.start()
+    assert logged(caplog, name) == []
+    assert statuses(Client(replicas.endpoints), name) == {}
+
+
+def test_release_outlasts_a_restart_of_all_replicas(replicas, client, new_node, name):
+    node = new_node(remove_on_stop=True, stop_timeout=30).start(wait=30)
+    replicas.kill()
+    with ThreadPoolExecutor() as executor:
+        executor.submit(node.stop)
+        replicas.start()
+    assert statuses(client, name) == {}
+
+
+@pytest.mark.parametrize("fault", ["freeze", "kill"])
+def test_stop_does_not_wait_for_a_cluster_that_fails_pushes(replicas, new_node, name, caplog, monkeypatch, fault):
+    node = new_node(stop_timeout=30).start(wait=30)
+    monkeypatch.setattr("unum_client._node.lease.ATTEMPT_TIMEOUT_S", 0.1)
+    monkeypatch.setattr("unum_client._node.lease.RETRY_FOR_S", 0)
+    getattr(replicas, fault)()
+    with pytest.raises(OperationalError, match="not committed"):
+        node.push_now(timeout=0)
+    until(lambda: node.status().error)
+    began = time.monotonic()
+    node.stop()
+    assert time.monotonic() - began < 5
+    assert "stopping without releasing the lease" in logged(caplog, name)[-1]
 
 
 def test_pushes_settings_and_release_leave_a_frozen_replica(replicas, new_node, name):
