@@ -321,10 +321,12 @@ async fn totals_equal_the_requests_served_or_are_marked_and_lower() {
     replica.sample();
     let served = simulate(&mut replica, SAMPLES);
     assert_eq!(served.len(), 8);
-    for function in ["totals", "node_totals", "deltas"] {
+    // `node_totals` also has a row for an interval in which a node did not push, which is NULL and marked.
+    for (function, rows) in [("totals", "TRUE"), ("node_totals", "total IS NOT NULL"), ("deltas", "TRUE")] {
         for (node, served) in &served {
             let sql = format!(
-                "SELECT SUM(total), MAX(is_lower_bound) FROM {function}('http', 1, {SAMPLES}) WHERE node_id = '{node}'"
+                "SELECT SUM(total), MAX(is_lower_bound) FROM {function}('http', 1, {SAMPLES}) \
+                 WHERE node_id = '{node}' AND {rows}"
             );
             let answer = replica.query(&sql).await;
             let (total, is_lower_bound) = answer.split_once(',').unwrap();
