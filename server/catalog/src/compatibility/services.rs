@@ -184,6 +184,22 @@ fn conversion_keeps_values_and_leaves_no_override(log: &mut Recorder) {
 }
 
 #[test]
+fn pruning_keeps_the_newest_changes_and_leaves_room_for_more() {
+    const BYTES_MAX: u64 = 20_000;
+    let log = &mut Recorder::unrecorded(FeatureLevel::NEWEST);
+    (0..10).for_each(|id| publish(log, &format!("n{id}"), &[["k", "2", "integer"]]));
+    while log.state.change_bytes() < 2 * BYTES_MAX {
+        set(log, "2");
+    }
+    let before = Vec::from_iter(log.state.config.changes.keys().copied());
+    fleet::prune(log, BYTES_MAX);
+    assert!(before.ends_with(&Vec::from_iter(log.state.config.changes.keys().copied())));
+    assert!(log.state.change_bytes() > BYTES_MAX / 2);
+    set(log, "2");
+    assert!(log.state.change_bytes() <= BYTES_MAX, "the next change would cause another search");
+}
+
+#[test]
 fn finalizing_changes_no_running_value_after_any_history() {
     for seed in 0..300 {
         let log = &mut Recorder::unrecorded(FeatureLevel::V4);

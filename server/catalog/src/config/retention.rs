@@ -64,6 +64,10 @@ impl State {
         self.config.get(key).map_or(0, |record| part_of(key, &record).bytes)
     }
 
+    pub(crate) fn is_prunable(&self, id: ChangeId) -> bool {
+        self.spare_targets(id).next().is_some() || !self.needs_change(id)
+    }
+
     /// The bytes that pruning a change would free.
     pub(crate) fn prunable_bytes(&self, id: ChangeId) -> u64 {
         let of_target = |setting: &Setting| {

@@ -12,6 +12,9 @@ use crate::config::CHANGES_MAX;
 /// The newest changes stay whatever their size, because their authors may still be reading the outcomes.
 const CHANGES_MIN: usize = 3;
 
+/// Pruning leaves this fraction of the limit free, so that the next changes need no search.
+const HEADROOM_DIVISOR: u64 = 8;
+
 /// Every history sample repeats the tombstones. Those of nodes with values of their own are limited only in bytes.
 const TOMBSTONES_MAX: usize = 1_000;
 
@@ -49,11 +52,13 @@ impl State {
         if self.change_bytes() <= bytes_max && self.config.changes.len() <= CHANGES_MAX {
             return expired;
         }
+        let kept_bytes_max = bytes_max - bytes_max / HEADROOM_DIVISOR;
         let mut total = 0;
         for (position, id) in self.config.changes.keys().rev().enumerate().skip(CHANGES_MIN) {
-            let bytes = self.prunable_bytes(*id);
-            total += bytes;
-            if bytes > 0 && (total > bytes_max || position >= CHANGES_MAX) {
+            if total <= kept_bytes_max {
+                total += self.prunable_bytes(*id);
+            }
+            if (total > kept_bytes_max || position >= CHANGES_MAX) && self.is_prunable(*id) {
                 expired.push(u64::from(*id));
             }
         }
