@@ -8,28 +8,23 @@
 //!
 //! A port can borrow the slots of another. A borrower evicts no other address's connection merely because it is idle.
 
+mod acceptor;
 mod socket;
 
 use std::collections::{BTreeSet, HashMap};
-use std::io::{ErrorKind, Result};
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::Stream;
 use futures::task::AtomicWaker;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 use unum_common::fair_share::share;
-use unum_common::log_throttle::LogThrottle;
 
+pub use self::acceptor::{Accepted, Connections, taken};
 pub use self::socket::Connection;
-
-/// Delay after `accept` fails for lack of system resources.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// Extra slots reserved for members' addresses. Each member has several connections to every other.
 pub const MEMBER_SLOTS: usize = 64;
@@ -221,7 +216,7 @@ impl Slots {
     }
 
     /// Acquires a slot, or returns the reason for rejection.
-    fn take(self: &Arc<Self>, address: IpAddr, evict: Evict) -> std::result::Result<Slot, String> {
+    fn take(self: &Arc<Self>, address: IpAddr, evict: Evict) -> Result<Slot, String> {
         let mut taken = self.lock();
         let all = taken.all.len();
         let own = taken.by_address.get(&address).copied().unwrap_or(0);
@@ -326,10 +321,7 @@ pub(super) struct SlotHandle {
 impl SlotHandle {
     /// Exchanges the slot for one of `other`, or returns the reason for rejection. The connection counts as idle there,
     /// and must not serve another request. The future holds the new slot until it is evicted.
-    pub(super) fn move_to(
-        &self,
-        other: &SharedSlots,
-    ) -> std::result::Result<impl Future<Output = ()> + Send + use<>, String> {
+    pub(super) fn move_to(&self, other: &SharedSlots) -> Result<impl Future<Output = ()> + Send + use<>, String> {
         let slots = other.0.get().ok_or_else(|| "the replica is starting; retry".to_owned())?;
         let slot = slots.take(self.address, Evict::AnyIdle)?;
         self.slots.release(self.number);
@@ -341,88 +333,6 @@ impl SlotHandle {
     /// Whether the connection has closed or was told to.
     pub(super) fn is_closing(&self) -> bool {
         self.activity.upgrade().is_none_or(|activity| activity.must_go.load(Ordering::Relaxed))
-    }
-}
-
-/// The result of accepting a connection.
-#[derive(Debug)]
-pub enum Accepted {
-    /// The connection was given a slot.
-    Taken(Connection),
-    /// The connection was rejected for this reason.
-    Turned(TcpStream, String),
-}
-
-/// Accepts connections.
-#[derive(Debug)]
-pub struct Connections {
-    socket: TcpListener,
-    slots: Arc<Slots>,
-    /// The slots to use when all of the port's own are taken.
-    lender: SharedSlots,
-    refusals: LogThrottle,
-    failures: LogThrottle,
-}
-
-impl Connections {
-    /// Accepts from `socket` within `bounds`.
-    pub fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
-        let (slots, lender) = (Slots::new(bounds, members), SharedSlots::default());
-        Self { socket, slots, lender, refusals: LogThrottle::new(), failures: LogThrottle::new() }
-    }
-
-    pub(super) fn borrowing_from(self, lender: SharedSlots) -> Self {
-        Self { lender, ..self }
-    }
-
-    /// Whether a connection has one of this port's own slots.
-    pub(super) fn owns(&self, connection: &Connection) -> bool {
-        Arc::ptr_eq(&connection.slot_handle().slots, &self.slots)
-    }
-
-    /// Lets another port use these slots.
-    pub(super) fn share_slots(&self, shared: &SharedSlots) {
-        shared.0.get_or_init(|| Arc::clone(&self.slots));
-    }
-
-    /// Accepts the next connection, retrying while system resources are exhausted.
-    pub async fn accept(&self) -> Accepted {
-        loop {
-            match self.socket.accept().await {
-                Ok((stream, from)) => return self.assign_slot(stream, from),
-                // The client disconnected before being accepted.
-                Err(error) if error.kind() == ErrorKind::ConnectionAborted => {}
-                Err(error) => {
-                    if let Some(before) = self.failures.now() {
-                        tracing::error!(%error, before, "cannot accept connections; raise the open file limit (ulimit -n)");
-                    }
-                    tokio::time::sleep(PAUSE).await;
-                }
-            }
-        }
-    }
-
-    fn take_slot(&self, address: IpAddr) -> std::result::Result<Slot, String> {
-        let Some(lender) = self.lender.0.get() else { return self.slots.take(address, Evict::AnyIdle) };
-        self.slots
-            .take(address, Evict::Nobody)
-            .or_else(|_| lender.take(address, Evict::OwnOrBusiest))
-            .or_else(|why| self.slots.take(address, Evict::AnyIdle).map_err(|_| why))
-    }
-
-    fn assign_slot(&self, stream: TcpStream, from: SocketAddr) -> Accepted {
-        // Disable Nagle's algorithm, or every small reply would wait 40 ms for a delayed ACK.
-        let _ = stream.set_nodelay(true);
-        match self.take_slot(from.ip()) {
-            Ok(slot) => Accepted::Taken(Connection::new(stream, slot)),
-            Err(why) => {
-                metrics::counter!("unum_connections_refused_total").increment(1);
-                if let Some(before) = self.refusals.now() {
-                    tracing::warn!(%from, before, "connection rejected: {why}");
-                }
-                Accepted::Turned(stream, why)
-            }
-        }
     }
 }
 
@@ -442,18 +352,6 @@ impl CloseHandle {
     pub fn has_ended(&self) -> bool {
         self.0.strong_count() == 0
     }
-}
-
-/// Streams admitted connections and passes rejected ones to `turned`.
-pub fn taken(connections: Connections, turned: impl Fn(TcpStream, String)) -> impl Stream<Item = Result<Connection>> {
-    futures::stream::unfold((connections, turned), async |(connections, turned)| {
-        loop {
-            match connections.accept().await {
-                Accepted::Taken(connection) => return Some((Ok(connection), (connections, turned))),
-                Accepted::Turned(stream, why) => turned(stream, why),
-            }
-        }
-    })
 }
 
 // Aliases for the names that earlier releases used.
