@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use futures::future::{join_all, try_join_all};
+use futures::future::{join_all, select_all, try_join_all};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
@@ -74,8 +74,9 @@ async fn slow_uploads_delay_only_their_own_address() -> Result<()> {
             slow.push(upload);
         }
     }
-    // The last ones are past their address's share.
-    let refusal = slow[199].response().await?;
+    // Some are past their address's share. Which ones depends on the order in which the replica reads them.
+    let (refusal, ..) = select_all(slow[..200].iter_mut().map(|upload| Box::pin(upload.response()))).await;
+    let refusal = refusal?;
     assert_eq!((refusal.status, refusal.header("retry-after")), (429, Some("1")), "{refusal}");
 
     let mut healthy = Connection::open(&cluster, 1).await?;
@@ -108,7 +109,9 @@ async fn fleet_behind_one_address_keeps_its_connections() -> Result<()> {
             assert_eq!(response.status, 200, "{response}");
         }
     }
-    assert_eq!(cluster.http_get(1, "/livez")?.status, 200);
+    let long_query = format!("GET /v1/query?sql=SELECT+LENGTH(%27{}%27)", "x".repeat(60_000));
+    let response = Connection::open(&cluster, 1).await?.send(&long_query, "").await?;
+    assert!(response.status == 200 && response.text().contains("60000"), "{response}");
     Ok(())
 }
 

@@ -67,9 +67,9 @@ use crate::service::ingest::upload::UploadService;
 /// The time allowed for a request's headers, including the idle time before them.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The buffer of a connection without one of the port's own slots. It limits the size of the request's headers, because
-/// there can be thousands of such connections.
-const SMALL_BUFFER_BYTES: usize = 16 * 1024;
+/// The buffer of a connection without one of the port's own slots. There can be thousands of such connections, so it
+/// holds only the longest URL that hyper accepts, and 16 KiB of other headers.
+const SMALL_BUFFER_BYTES: usize = 80 * 1024;
 
 /// What the routes that publish need.
 #[derive(Debug)]
