@@ -197,3 +197,33 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     assert_eq!(read_counter(&root, "a").await?, 7);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn grpc_clients_with_an_old_password_do_not_lock_out_the_others() -> anyhow::Result<()> {
+    let (cluster, authority) = Cluster::start_secured(1).await?;
+    cluster.client(1)?.query("CREATE USER ann IDENTIFIED BY 'correct horse'").await?;
+    let trust = authority.trust_only()?;
+    let client = |password: &str| {
+        let client = Client::builder(cluster.endpoints()).certificates(Some(trust.clone()));
+        client.timeout(Duration::from_secs(4)).password("ann", password).build()
+    };
+    let worker = async || -> anyhow::Result<()> {
+        let client = client("old")?;
+        loop {
+            assert!(client.query("SELECT 1").await.is_err());
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let valid_clients = async {
+        for _ in 0..10 {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            client("correct horse")?.query("SELECT 1").await?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        failed = futures::future::try_join_all((0..120).map(|_| worker())) => failed.map(drop),
+        done = valid_clients => done,
+    }
+}

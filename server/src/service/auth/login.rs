@@ -137,7 +137,10 @@ impl LogInService {
         if !self.is_needed() {
             return Err(LogInError::NotNeeded);
         }
-        let claims = tokio::time::timeout(TIMEOUT, self.0.claims(user, password, address));
+        let claims = tokio::time::timeout(TIMEOUT, async {
+            let _turn = self.0.repeated.queue(&Attempt::new(user, &network_of(address), &password)).lock_owned().await;
+            self.0.claims(user, password, address).await
+        });
         self.0.audit_attempt(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))
     }
 
