@@ -27,7 +27,8 @@ from .tables import to_json
 SILENCE_TIMEOUT_S = 30.0
 # A replica that fails ends all its streams at once.
 PAUSE_MIN_S = 0.2
-LINE_BYTES_MAX = 16 << 20
+# One line has all of a node's values. They fit, because the default quota for its table of settings is 32 MiB.
+LINE_BYTES_MAX = 128 << 20
 REPORTS_MAX = 256
 # A failing stream is a problem of its own only if this many pushes succeed meanwhile. Otherwise it is the outage.
 PUSHES_WHILE_FAILING = 2
