@@ -6,6 +6,7 @@
 
 mod answer;
 mod call;
+mod column_time;
 mod delta;
 mod everything;
 mod history_derived;
@@ -37,7 +38,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 21] = [
+pub const TARGETS: [Target; 22] = [
     Target { name: "log_entry", run: log_entry::run, seeds: log_entry::seeds },
     Target { name: "raft_message", run: raft_message::run, seeds: raft_message::seeds },
     Target { name: "raft_snapshot", run: raft_snapshot::run, seeds: raft_snapshot::seeds },
@@ -49,6 +50,7 @@ pub const TARGETS: [Target; 21] = [
     Target { name: "sql", run: sql::run, seeds: sql::seeds },
     Target { name: "rows", run: rows::run, seeds: rows::seeds },
     Target { name: "report_time", run: report_time::run, seeds: report_time::seeds },
+    Target { name: "column_time", run: column_time::run, seeds: column_time::seeds },
     Target { name: "statement_shape", run: statement_shape::run, seeds: statement_shape::seeds },
     Target { name: "redaction", run: redaction::run, seeds: redaction::seeds },
     Target { name: "database_log", run: unum_agent::check_logs, seeds: unum_agent::log_examples },
