@@ -1,8 +1,9 @@
 //! Released data directories and backups open with the hashes and results that the release recorded.
 
+use unum_chaos_tests::harness::cluster::until;
 use unum_chaos_tests::harness::release::{Fixture, RELEASES};
 use unum_chaos_tests::harness::source_path;
-use unum_client::Client;
+use unum_client::{Address, Change, Client};
 
 /// The fixture `kind` of every release that has it.
 pub(crate) fn fixtures(kind: &str) -> anyhow::Result<Vec<Fixture>> {
@@ -117,4 +118,26 @@ async fn collectors_and_their_results_are_readable() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn totals_of_expired_samples_are_readable() -> anyhow::Result<()> {
     verify("totals").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn totals_reach_the_replica_that_replaces_their_only_holder() -> anyhow::Result<()> {
+    for mut fixture in fixtures("totals")? {
+        let cluster = &mut fixture.cluster;
+        cluster.start_all().await?;
+        let addr = Address::of_peer(&cluster.member(1).peer_addr)?;
+        cluster.client(1)?.change(Change::UpdateMember { id: 1.into(), addr }).await?;
+        let new = cluster.new_id();
+        cluster.choose_join_target().await?;
+        cluster.join(new)?;
+        cluster.wait_until_answers(new).await?;
+        let client = cluster.client(new)?;
+        let change = Change::ReplaceMember { old: 1.into(), new: new.into(), force: false };
+        until("the member is replaced", async || client.change(change.clone()).await.ok()).await?;
+        cluster.wait_until_ended(1).await?;
+        cluster.forget(1);
+        fixture.verify_directory_results()?;
+    }
+    Ok(())
 }
