@@ -182,6 +182,40 @@ async fn incomplete_requests_time_out() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn client_that_keeps_sending_invalid_streams_is_disconnected() -> anyhow::Result<()> {
+    // Frame types and an error code of RFC 9113.
+    const HEADERS: u8 = 1;
+    const SETTINGS: u8 = 4;
+    const GOAWAY: u8 = 7;
+    const ENHANCE_YOUR_CALM: u32 = 11;
+    let cluster = Cluster::start(1).await?;
+    let mut stream = TcpStream::connect(&cluster.member(1).addr)?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
+    stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")?;
+    stream.write_all(&[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0])?;
+    for id in (1_u32..10_000).step_by(2) {
+        // A complete request that has a path but no method.
+        stream.write_all(&[&[0, 0, 1, HEADERS, 5][..], &id.to_be_bytes(), &[0x84]].concat())?;
+        // Read up to the frame that resets the stream.
+        loop {
+            let mut head = [0; 9];
+            stream.read_exact(&mut head)?;
+            let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
+            stream.read_exact(&mut payload)?;
+            if head[3] == GOAWAY {
+                assert_eq!(payload[4..8], ENHANCE_YOUR_CALM.to_be_bytes());
+                return Ok(());
+            }
+            if head[5..] == id.to_be_bytes() {
+                break;
+            }
+        }
+    }
+    anyhow::bail!("the replica reset 5,000 streams and kept the connection")
+}
+
 /// While a client ignores its responses, others are served and the replica can still shut down.
 #[tokio::test(flavor = "multi_thread")]
 async fn client_that_does_not_read_blocks_no_others() -> anyhow::Result<()> {
