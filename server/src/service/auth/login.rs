@@ -137,10 +137,7 @@ impl LogInService {
         if !self.is_needed() {
             return Err(LogInError::NotNeeded);
         }
-        let claims = tokio::time::timeout(TIMEOUT, async {
-            let _turn = self.0.repeated.queue(&Attempt::new(user, &network_of(address), &password)).lock_owned().await;
-            self.0.claims(user, password, address).await
-        });
+        let claims = tokio::time::timeout(TIMEOUT, self.0.claims(user, password, address));
         self.0.audit_attempt(user, address, claims.await.unwrap_or(Err(LogInError::Busy)))
     }
 
@@ -327,10 +324,15 @@ impl Inner {
     }
 
     async fn claims(&self, user: &str, password: String, address: &str) -> Result<Claims, LogInError> {
+        let queue = self.repeated.shared_limits_queue(&Attempt::new(user, &network_of(address), &password));
+        let turn = queue.lock().await;
         self.wait_for_rate_limit(address).await;
+        // Without a quorum, the barrier takes too long to wait for in turn.
+        drop(turn);
         let (state, no_quorum) = self.accounts().await;
         let known = account(&state, user);
         let verifier = known.as_ref().and_then(|(_, account)| account.password.clone());
+        let _turn = queue.lock().await;
         let place = self.places.acquire().await.map_err(|_| LogInError::Busy)?;
         let is_his = tokio::task::spawn_blocking(move || {
             let is_slow = matches!(verifier, Some(Verifier::Sha2(_)));

@@ -51,6 +51,7 @@ pub(super) struct RepeatedLogins {
     verified: Mutex<HashMap<Digest256, Verified>>,
     wrong: Mutex<HashSet<Digest256>>,
     checks: Turns<Digest256>,
+    shared_limits: Turns<Digest256>,
 }
 
 impl RepeatedLogins {
@@ -68,9 +69,14 @@ impl RepeatedLogins {
         None
     }
 
-    /// Equal attempts are checked one at a time. A fleet then needs one check, and one place under the rate limit.
+    /// Equal attempts are checked one at a time. A fleet then needs only one check.
     pub(super) fn queue(&self, attempt: &Attempt) -> Queue {
         self.checks.queue(attempt.whole)
+    }
+
+    /// Equal attempts take turns at the rate limit and at hashing. A fleet with an old password then counts as one client.
+    pub(super) fn shared_limits_queue(&self, attempt: &Attempt) -> Queue {
+        self.shared_limits.queue(attempt.whole)
     }
 
     pub(super) fn accepted(&self, attempt: &Attempt, since: u64) {
