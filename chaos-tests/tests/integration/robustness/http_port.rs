@@ -109,6 +109,7 @@ async fn fleet_behind_one_address_keeps_its_connections() -> Result<()> {
             assert_eq!(response.status, 200, "{response}");
         }
     }
+    assert_eq!(cluster.http_get(1, "/livez")?.status, 200);
     let long_query = format!("GET /v1/query?sql=SELECT+LENGTH(%27{}%27)", "x".repeat(60_000));
     let response = Connection::open(&cluster, 1).await?.send(&long_query, "").await?;
     assert!(response.status == 200 && response.text().contains("60000"), "{response}");
