@@ -61,11 +61,11 @@ pub use unum_sdk::certs::private_files as own_files;
 pub use unum_sdk::{
     Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
     ColumnName, ColumnTypes, Consistency, DataType, Diagnostic, DiagnosticCode, DiagnosticLevel, Enrollee,
-    EnrollmentScope, EnrolmentToken, Error, ErrorCode, FeatureLevel, Found, FromValue, Invalid, IssuedCertificate,
-    Kept, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, OwnInstance, Part, Publisher, QueryError,
-    QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName, TableRefusal, TableSchema, TableSnapshot,
-    UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export, keep_renewed, keep_up, kill,
-    state_directory, to_value,
+    EnrollmentScope, EnrolmentToken, Error, ErrorCode, FeatureLevel, Follower, Found, FromValue, Invalid,
+    IssuedCertificate, Kept, LiveResult, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, OwnInstance,
+    Part, PendingResult, Publisher, QueryError, QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName,
+    TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export,
+    keep_renewed, keep_up, kill, state_directory, to_value,
 };
 #[doc(hidden)]
 pub use unum_sdk::{compression, multiset, result};

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use prost::Message;
 use protox::prost_reflect::prost_types::FileDescriptorSet;
 
-/// The files that a publisher needs.
-const PUBLISHER_FILES: [&str; 6] = ["access", "admin", "config", "data", "ingest", "sessions"];
+/// The files that `unum-node` needs.
+const PUBLISHER_FILES: [&str; 8] = ["access", "admin", "config", "data", "ingest", "live_query", "query", "sessions"];
 
 /// The files that the feature `full` adds.
-const OTHER_FILES: [&str; 8] = ["collectors", "export", "founding", "history", "query", "replica", "upgrade", "watch"];
+const OTHER_FILES: [&str; 7] = ["collectors", "export", "founding", "history", "replica", "upgrade", "watch"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // `cargo package` copies the files through the symbolic link `proto`, which a checkout on Windows may lack.

@@ -43,6 +43,7 @@ use crate::service::mutation::replica_settings::LocalReplica;
 use crate::service::node_config::ConfigService;
 use crate::service::query::{QueryService, Threads};
 use crate::service::query_registry::QueryRegistry;
+use crate::service::watch::live::LiveQueries;
 use crate::service::{alerts, rules};
 use crate::telemetry::Telemetry;
 
@@ -250,6 +251,8 @@ impl Replica {
         let logs = (queries.clone(), audit.clone());
         let query = QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads, history.clone());
         tasks.spawn("queries", query.oversee());
+        let (live, hub) = LiveQueries::new(query.clone(), tasks.stopping());
+        tasks.spawn_graceful("live queries", hub);
         let guards = crate::service::rollout::Rounds::default();
         tasks.spawn("rollout guard", crate::service::rollout::run(group.clone(), query.clone(), guards.clone()));
         rules::start_evaluation(&tasks, &group, query.clone(), history.clone(), guards);
@@ -274,7 +277,13 @@ impl Replica {
         let of_http = QueryApi { queries: query.clone(), log_ins: log_ins.clone(), local_only };
         let publishing = Publishing::new(group.clone(), ingest.clone(), config.clone());
         let uploads = UploadService::new(ingest.clone());
-        let publishers = http::Publishers { uploads, publishing, client_slots: clients.slots(), shed: ingest.shed() };
+        let publishers = http::Publishers {
+            uploads,
+            publishing,
+            live: live.clone(),
+            client_slots: clients.slots(),
+            shed: ingest.shed(),
+        };
         let revoked = revocations.clone();
         let of_mysql = mysql::Services {
             queries: query.clone(),
@@ -315,7 +324,7 @@ impl Replica {
         services.upgrades.wait_until_initialized().await;
         let stop = tasks.stopping();
         tasks.spawn_graceful("gRPC", async move {
-            if let Err(error) = grpc::serve(clients, services, stop).await {
+            if let Err(error) = grpc::serve_clients(clients, services, live, stop).await {
                 tracing::error!(%error, "the gRPC server failed");
             }
         });

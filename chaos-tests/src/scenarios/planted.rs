@@ -55,6 +55,7 @@ pub const PLANTED: &[Planted] = &[
     planted("ignore-revision", "calm", &["conflicting change"], 60),
     planted("drop-dedup", "calm", &["was applied:"], 60),
     planted("refuse-legal", "calm", &["refused: "], 60),
+    planted("skip-run", "calm", &["a watch holds", "the last change reaches a follower"], 120),
     planted("wrong-base", "calm", &["the ledger of"], 60),
     planted("diverge", "calm", &["the states differ", "has the state hash"], 120),
     planted("lose-last-purged", "restart", &["is missing"], 60),

@@ -14,6 +14,7 @@ mod disk;
 mod disk_use;
 mod failover;
 mod fleet;
+mod followers;
 mod history;
 mod history_cost;
 mod identities;
@@ -48,6 +49,7 @@ pub const ALL: &[Trial] = &[
     identities::TRIAL,
     load::TRIAL,
     swarm::TRIAL,
+    followers::TRIAL,
     past::TRIAL,
     disk::TRIAL,
     sandbox::TRIAL,

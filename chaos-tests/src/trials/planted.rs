@@ -17,6 +17,7 @@ pub(super) const TRIAL: Trial = Trial {
         case!(Manual 90 accept_old_epoch),
         case!(Manual 90 drop_dedup),
         case!(Manual 90 refuse_legal),
+        case!(Area 150 skip_run),
         case!(Manual 90 wrong_base),
     ],
 };
@@ -60,6 +61,10 @@ async fn accept_old_epoch(seed: u64) -> anyhow::Result<()> {
 
 async fn drop_dedup(seed: u64) -> anyhow::Result<()> {
     is_found("drop-dedup", seed).await
+}
+
+async fn skip_run(seed: u64) -> anyhow::Result<()> {
+    is_found("skip-run", seed).await
 }
 
 async fn wrong_base(seed: u64) -> anyhow::Result<()> {

@@ -5,7 +5,7 @@
 //! - `ledger`: a third table of each push, whose rows and schema change and exercise deltas.
 //! - `duplicate_pushes`: nodes whose pushes arrive repeatedly, at several replicas and late.
 //! - `readers`: queries to random replicas for one, some or all nodes.
-//! - `watchers`: watches of all registers, which fail over between replicas.
+//! - `watchers` and `followers`: watches and live queries of all registers, which fail over between replicas.
 //! - `removed_nodes`: nodes that are removed and register again.
 //! - `changes`: compare-and-set configuration changes.
 //!
@@ -14,6 +14,7 @@
 mod changes;
 mod context;
 mod duplicate_pushes;
+mod followers;
 mod ledger;
 mod readers;
 mod removed_nodes;
@@ -40,7 +41,7 @@ pub struct Workload {
     /// Nodes whose pushes arrive more than once; their numbers follow those of the writers.
     pub duplicating: u32,
     pub readers: u32,
-    /// Clients that watch all registers. Each starts at another replica.
+    /// Clients that watch all registers. Each starts at another replica. As many others follow them.
     pub watchers: u32,
     /// Nodes that are removed and come back.
     pub removed: u32,
@@ -57,6 +58,7 @@ pub struct Traffic {
     stop: Arc<AtomicBool>,
     clusters: Arc<AtomicU32>,
     tasks: JoinSet<()>,
+    followers: JoinSet<followers::Following>,
 }
 
 impl Traffic {
@@ -126,7 +128,9 @@ impl Traffic {
         for number in 0..workload.watchers {
             tasks.spawn(watchers::run(Endpoints::new(replicas, user, number as usize), context()));
         }
-        Ok(Self { recorder, stop, clusters, tasks })
+        let follow = |_| followers::run(Endpoints::new(replicas, user, 0), context());
+        let followers = (0..workload.watchers).map(follow).collect();
+        Ok(Self { recorder, stop, clusters, tasks, followers })
     }
 
     /// The history so far.
@@ -147,6 +151,9 @@ impl Traffic {
         self.stop.store(true, Ordering::SeqCst);
         while let Some(ended) = self.tasks.join_next().await {
             ended?;
+        }
+        while let Some(following) = self.followers.join_next().await {
+            following?.finish().await;
         }
         Ok(self.recorder.operations())
     }

@@ -14,13 +14,17 @@ const LAG_MAX: Duration = Duration::from_millis(300);
 
 /// The longest wait for a batch before checking whether to stop. The timeout also cancels pending calls during
 /// failovers.
-const WAIT_MAX: Duration = Duration::from_millis(250);
+pub(super) const WAIT_MAX: Duration = Duration::from_millis(250);
+
+/// A push writes the same row to both tables, so every row of the result has two copies.
+pub(super) fn statement() -> String {
+    let select = |table| format!("SELECT owner, value FROM cluster_register_{table} WHERE owner < {FIRST_REMOVABLE}");
+    format!("{} UNION ALL {}", select("a"), select("b"))
+}
 
 /// Watches until the workload stops. After an error it resumes the same watch, unless the cluster was recreated.
 pub(super) async fn run(endpoints: Endpoints, mut context: Context) {
-    // A push writes the same row to both tables, so every row of the result has two copies.
-    let select = |table| format!("SELECT owner, value FROM cluster_register_{table} WHERE owner < {FIRST_REMOVABLE}");
-    let sql = format!("{} UNION ALL {}", select("a"), select("b"));
+    let sql = statement();
     let mut client = endpoints.client();
     while context.next_iteration().await {
         if context.is_new_cluster() {

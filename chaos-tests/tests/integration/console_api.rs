@@ -103,6 +103,7 @@ async fn without_authentication_cross_site_browser_requests_are_rejected() -> Re
         for route in [
             "POST /v1/query",
             "POST /v1/watch",
+            "POST /v1/follow",
             "POST /v1/report",
             "GET /v1/session",
             "POST /v1/session",

@@ -24,6 +24,7 @@ mod enrollment;
 mod events;
 mod external_ca;
 mod fleet_config;
+mod follow;
 mod grants;
 mod history;
 mod history_retention;

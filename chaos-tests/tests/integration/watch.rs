@@ -69,19 +69,19 @@ impl Watcher {
     }
 }
 
-/// A response of `/v1/watch`.
-struct Events(Body);
+/// A response of `/v1/watch` or `/v1/follow`.
+pub(crate) struct Events(Body);
 
 #[derive(Debug, Default)]
-struct Event {
-    name: String,
-    id: String,
-    data: Json,
+pub(crate) struct Event {
+    pub(crate) name: String,
+    pub(crate) id: String,
+    pub(crate) data: Json,
 }
 
 impl Events {
     /// Returns the response's status line and headers, and its body.
-    async fn request(
+    pub(crate) async fn request(
         cluster: &Cluster,
         replica: u64,
         target: &str,
@@ -109,7 +109,7 @@ impl Events {
         timeout(WAIT_TIMEOUT, self.0.line()).await?
     }
 
-    async fn next(&mut self) -> Result<Event> {
+    pub(crate) async fn next(&mut self) -> Result<Event> {
         let mut event = Event::default();
         loop {
             let line = self.line().await?.context("the stream ended")?;
@@ -125,7 +125,7 @@ impl Events {
         }
     }
 
-    async fn next_but_progress(&mut self) -> Result<Event> {
+    pub(crate) async fn next_but_progress(&mut self) -> Result<Event> {
         let event = async {
             loop {
                 let event = self.next().await?;
@@ -138,7 +138,7 @@ impl Events {
     }
 
     /// Returns the problem document of the final event.
-    async fn failure(mut self) -> Result<Json> {
+    pub(crate) async fn failure(mut self) -> Result<Json> {
         let event = self.next_but_progress().await?;
         ensure!(event.name == "error" && self.line().await?.is_none(), "{event:?}");
         Ok(event.data)

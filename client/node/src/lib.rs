@@ -21,7 +21,8 @@
 //! A [`Node`] has its own threads, so it works with any async runtime, or none. It logs through `tracing`. The guide is
 //! `docs/SDK.md`.
 //!
-//! This crate has a stable API and builds without Arrow. To run queries too, use `unum-client`.
+//! This crate has a stable API and builds without Arrow. [`Node::follow`] and [`Node::query`] read the cluster.
+//! For other statements and large results, use `unum-client`.
 //!
 //! # Features
 //!
@@ -53,4 +54,4 @@ pub use pending_push::PendingPush;
 pub use settings::{Setting, SettingValue, SettingsOrigin};
 pub use status::NodeStatus;
 pub use tables::TableOptions;
-pub use unum_sdk::{DataType, Error};
+pub use unum_sdk::{DataType, Diagnostic, DiagnosticCode, Error, Follower, LiveResult, PendingResult, Value, to_value};

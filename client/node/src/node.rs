@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::shared::Shared;
+use serde::de::DeserializeOwned;
+use unum_sdk::{Follower, PendingResult, Value, live};
+
+use crate::shared::{Shared, Urgency};
 use crate::{NodeBuilder, NodeStatus, PendingPush, SettingsOrigin};
 
 /// Pushes a program's tables and applies its settings in the background, until it is stopped or dropped.
@@ -29,7 +32,40 @@ impl Node {
     ///
     /// The providers run after this call. Calls that arrive before they do share one push.
     pub fn push_now(&self) -> PendingPush {
-        self.shared.request_push()
+        self.shared.request_push(Urgency::Immediate)
+    }
+
+    /// Follows a `SELECT`, and returns at once. The fields of `T` take the columns of the same names. Rows are decoded
+    /// on the node's thread, so `Deserialize` must not block.
+    ///
+    /// With authentication, the node needs the credentials of a user who may read the tables.
+    pub fn follow<T: DeserializeOwned + Send + Sync + 'static>(&self, sql: &str) -> Follower<T> {
+        self.follow_with(sql, [])
+    }
+
+    /// Like [`Node::follow`], with values for the `?` placeholders.
+    pub fn follow_with<T: DeserializeOwned + Send + Sync + 'static>(
+        &self,
+        sql: &str,
+        parameters: impl IntoIterator<Item = Value>,
+    ) -> Follower<T> {
+        live::follow(self.shared.clients(), sql, parameters.into_iter().collect())
+    }
+
+    /// Runs a `SELECT` once, within the limits of [`Node::follow`]. The result includes every write acknowledged
+    /// before this call.
+    pub fn query<T: DeserializeOwned + Send + Sync + 'static>(&self, sql: &str) -> PendingResult<T> {
+        self.query_with(sql, [])
+    }
+
+    /// Like [`Node::query`], with values for the `?` placeholders.
+    pub fn query_with<T: DeserializeOwned + Send + Sync + 'static>(
+        &self,
+        sql: &str,
+        parameters: impl IntoIterator<Item = Value>,
+    ) -> PendingResult<T> {
+        let parameters = parameters.into_iter().collect();
+        live::query_once(&self.shared.clients().borrow(), sql, parameters)
     }
 
     /// Blocks until the settings have the cluster's values, or for at most `timeout`, and returns their origin. It does

@@ -4,9 +4,7 @@
 //! which a blocking caller never does.
 
 use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
-use std::thread::{self, Thread};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -34,14 +32,8 @@ impl PendingPush {
     ///
     /// # Errors
     /// Those of [`NodeStatus::error`](crate::NodeStatus::error), and [`Error::Refused`] if the node has stopped.
-    pub fn wait(mut self) -> Result<u64, Error> {
-        let waker = Waker::from(Arc::new(Unparker(thread::current())));
-        loop {
-            match self.poll_unpin(&mut Context::from_waker(&waker)) {
-                Poll::Ready(result) => return result,
-                Poll::Pending => thread::park(),
-            }
-        }
+    pub fn wait(self) -> Result<u64, Error> {
+        unum_sdk::live::block_on(self)
     }
 }
 
@@ -51,13 +43,5 @@ impl Future for PendingPush {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let cancelled = || Error::OutcomeUnknown { timeout: Duration::ZERO, last: "the node has stopped".into() };
         self.0.poll_unpin(context).map(|reply| reply.unwrap_or_else(|_| Err(cancelled())))
-    }
-}
-
-struct Unparker(Thread);
-
-impl Wake for Unparker {
-    fn wake(self: Arc<Self>) {
-        self.0.unpark();
     }
 }

@@ -17,7 +17,7 @@ use unum_sdk::{
 };
 
 use crate::settings::{Settings, SettingsFile};
-use crate::shared::Shared;
+use crate::shared::{Shared, Urgency};
 use crate::status::is_outage;
 use crate::tables::{self, Declarations, Table};
 use crate::{NodeStatus, SettingsOrigin};
@@ -109,10 +109,11 @@ struct Connection {
 }
 
 impl Connection {
-    fn new(options: &Options, instance_id: &str) -> Result<Self, Error> {
+    fn new(options: &Options, instance_id: &str, shared: &Shared) -> Result<Self, Error> {
         let client = options.client.clone().build()?;
         let publisher = client.publisher(options.node.clone()).with_instance(OwnInstance::of_id(instance_id)?);
         let publisher = publisher.with_lease_remedy(LEASE_REMEDY.to_owned()).with_backoff_limit(options.interval);
+        shared.set_client(client.clone());
         let mut discovery = JoinSet::new();
         discovery.spawn(discover_endpoints(client, options.interval));
         Ok(Self { publisher, lease: Lease::Missing, subscription: None, initial: None, _discovery: discovery })
@@ -140,9 +141,10 @@ impl Drop for Runner {
 impl Runner {
     fn new(options: Options, tables: Vec<Table>, settings: Settings) -> Result<Self, Error> {
         let instance_id = format!("{:032x}", rand::random::<u128>());
-        let connection = Connection::new(&options, &instance_id)?;
+        let shared = Arc::<Shared>::default();
+        let connection = Connection::new(&options, &instance_id, &shared)?;
         let declarations = Declarations::of(&tables);
-        Ok(Self { options, instance_id, connection, tables, declarations, settings, shared: Arc::default() })
+        Ok(Self { options, instance_id, connection, tables, declarations, settings, shared })
     }
 
     async fn run(&mut self) {
@@ -200,8 +202,10 @@ impl Runner {
         let interval = self.options.interval;
         let mut schedule = Schedule::new(interval, Offset::random(), Instant::now());
         loop {
-            let (started, request) = (Instant::now(), self.shared.take_request());
+            let started = Instant::now();
+            let (request, urgency) = self.shared.take_request();
             schedule.advance(started);
+            self.connection.publisher.set_urgent(urgency == Urgency::Immediate);
             let pushed = self.push().await;
             let result = pushed.as_ref().map(|(revision, _)| *revision).map_err(Error::clone);
             report(&self.shared, &self.options.node.key, |status| match pushed {
@@ -231,7 +235,7 @@ impl Runner {
     async fn push(&mut self) -> Result<(u64, BTreeMap<String, String>), Error> {
         let pushed = self.push_to_known_cluster().await;
         if matches!(pushed, Err(Error::OtherCluster(_))) {
-            self.connection = Connection::new(&self.options, &self.instance_id)?;
+            self.connection = Connection::new(&self.options, &self.instance_id, &self.shared)?;
             let why = "the endpoints now serve another cluster, as after a restore; the node registers there";
             return Err(Error::OtherCluster(why.into()));
         }

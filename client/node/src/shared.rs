@@ -3,12 +3,21 @@
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-use tokio::sync::Notify;
-use unum_sdk::Error;
+use tokio::sync::{Notify, watch};
+use unum_sdk::{Client, Error};
 
 use crate::panics::lock;
 use crate::pending_push::Reply;
 use crate::{NodeStatus, PendingPush, SettingsOrigin};
+
+/// Whether a replica may hold a push briefly to fill a batch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Urgency {
+    /// Also for the pushes after a change of settings, which a whole fleet makes at once.
+    #[default]
+    Batched,
+    Immediate,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
@@ -25,12 +34,23 @@ struct State {
     status: NodeStatus,
     /// All requests share the next push, so they take no more memory during an outage.
     request: Option<(Reply, PendingPush)>,
+    urgency: Urgency,
+    /// The client of the current cluster. It is set before the program gets its node.
+    client: Option<watch::Sender<Client>>,
     wants_resubscription: bool,
     stop_deadline: Option<Instant>,
     has_ended: bool,
 }
 
 impl Shared {
+    pub(crate) fn set_client(&self, client: Client) {
+        lock(&self.state).client.get_or_insert_with(|| watch::Sender::new(client.clone())).send_replace(client);
+    }
+
+    pub(crate) fn clients(&self) -> watch::Receiver<Client> {
+        lock(&self.state).client.as_ref().expect("a started node has a client").subscribe()
+    }
+
     pub(crate) fn status(&self) -> NodeStatus {
         lock(&self.state).status.clone()
     }
@@ -71,7 +91,7 @@ impl Shared {
         };
     }
 
-    pub(crate) fn request_push(&self) -> PendingPush {
+    pub(crate) fn request_push(&self, urgency: Urgency) -> PendingPush {
         let mut state = lock(&self.state);
         if state.has_ended || state.stop_deadline.is_some() {
             let (reply, push) = PendingPush::channel();
@@ -79,6 +99,7 @@ impl Shared {
             let _ = reply.send(Err(stopped()));
             return push;
         }
+        state.urgency = state.urgency.max(urgency);
         self.push_requested.notify_one();
         state.request.get_or_insert_with(PendingPush::channel).1.clone()
     }
@@ -94,14 +115,15 @@ impl Shared {
         lock(&self.state).request.is_some()
     }
 
-    pub(crate) fn take_request(&self) -> Option<Reply> {
-        lock(&self.state).request.take().map(|(reply, _)| reply)
+    pub(crate) fn take_request(&self) -> (Option<Reply>, Urgency) {
+        let mut state = lock(&self.state);
+        (state.request.take().map(|(reply, _)| reply), std::mem::take(&mut state.urgency))
     }
 
     /// Asks for a push and then a new subscription, to which the cluster delivers the failed values again.
     pub(crate) fn request_resubscription(&self) {
         lock(&self.state).wants_resubscription = true;
-        drop(self.request_push());
+        drop(self.request_push(Urgency::Batched));
     }
 
     pub(crate) fn take_resubscription(&self) -> bool {

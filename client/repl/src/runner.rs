@@ -137,7 +137,10 @@ impl<'a> Runner<'a> {
         values: &[Value],
         format: OutputFormat,
     ) -> Result<(), Error> {
-        let changes = self.client.watch_with(watched.select, values.iter().cloned(), watched.interval).await;
+        let changes = match watched.interval {
+            Some(interval) => self.client.watch_with(watched.select, values.iter().cloned(), interval).await,
+            None => self.client.watch_on_change(watched.select, values.iter().cloned()).await,
+        };
         let mut changes = changes.map_err(|error| caret::add(error, watched.select))?;
         let mut printer = watch::Printer::new(format);
         loop {

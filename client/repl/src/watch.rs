@@ -1,4 +1,4 @@
-//! `WATCH [EVERY duration] SELECT …`: recognizes the statement, and formats each batch of changes.
+//! `WATCH [EVERY duration | ON CHANGE] SELECT …`: recognizes the statement, and formats each batch of changes.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -20,22 +20,26 @@ const DIFF: &str = "watch_diff";
 /// A parsed `WATCH` statement. The replica validates both parts.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Statement<'a> {
-    pub interval: Duration,
+    /// `None` for `ON CHANGE`.
+    pub interval: Option<Duration>,
     pub select: &'a str,
 }
 
 /// Returns `None` for any other statement.
 pub(crate) fn parse(sql: &str) -> Result<Option<Statement<'_>>, Error> {
     let Some(rest) = after_keyword(sql, "WATCH") else { return Ok(None) };
+    if let Some(select) = after_keyword(rest, "ON").and_then(|rest| after_keyword(rest, "CHANGE")) {
+        return Ok(Some(Statement { interval: None, select: select.trim_start() }));
+    }
     let Some(rest) = after_keyword(rest, "EVERY") else {
-        return Ok(Some(Statement { interval: Watch::DEFAULT_INTERVAL, select: rest.trim_start() }));
+        return Ok(Some(Statement { interval: Some(Watch::DEFAULT_INTERVAL), select: rest.trim_start() }));
     };
     let rest = skip_comments(rest);
     let (typed, select) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
     let interval = duration(typed).ok_or_else(|| {
         Error::Refused(format!("invalid WATCH interval {typed:?}; use a duration such as 500ms, 5s or 1m"))
     })?;
-    Ok(Some(Statement { interval, select: select.trim_start() }))
+    Ok(Some(Statement { interval: Some(interval), select: select.trim_start() }))
 }
 
 fn duration(typed: &str) -> Option<Duration> {
@@ -149,14 +153,19 @@ mod tests {
         let gaps = [" ", "\n\t", " /* é; EVERY */ ", " -- WATCH\n", " # é\n"];
         for _ in 0..1000 {
             let (mut sql, mut interval) = (format!("{}{}", pick(&gaps), pick(&["WATCH", "watch"])), 1000);
-            let typed = pick(&["", "250ms", "'250MS'", "2s", "2m"]);
-            if !typed.is_empty() {
+            let typed = pick(&["", "ON", "250ms", "'250MS'", "2s", "2m"]);
+            if typed == "ON" {
+                sql += &format!("{}on{}Change", pick(&gaps), pick(&gaps));
+            } else if !typed.is_empty() {
                 sql += &format!("{}{}{}{typed}", pick(&gaps), pick(&["EVERY", "Every"]), pick(&gaps));
                 interval = [("2s", 2000), ("2m", 120_000)].iter().find(|(t, _)| *t == typed).map_or(250, |(_, ms)| *ms);
             }
             let select = pick(&["SELECT 'é' AS every", "(SELECT 1)", "/* c */ WITH a AS (SELECT 1) SELECT * FROM a"]);
             sql += &format!("{}{select}", pick(&gaps[..2]));
-            assert_eq!(parse(&sql).unwrap(), Some(Statement { interval: Duration::from_millis(interval), select }));
+            assert_eq!(
+                parse(&sql).unwrap(),
+                Some(Statement { interval: (typed != "ON").then(|| Duration::from_millis(interval)), select })
+            );
             for (end, _) in sql.char_indices() {
                 if let Ok(Some(statement)) = parse(&sql[..end]) {
                     assert!(sql[..end].ends_with(statement.select), "{sql:?} cut at {end}");

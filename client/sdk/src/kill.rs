@@ -13,7 +13,7 @@ use unum_proto::wire;
 
 use crate::Error;
 use crate::attempt::Time;
-use crate::follow::follow;
+use crate::node_messages::follow;
 use crate::retry::{self, Repeat};
 use crate::transport::{self, Endpoint, Endpoints};
 

@@ -3,7 +3,7 @@
 //! **Internal to Unum; no stability guarantee.** Depend on `unum-client` instead.
 //!
 //! - [`Client`] runs queries and administrative requests, with failover between endpoints within its timeout.
-//! - [`Watch`] streams the changes of a query's result.
+//! - [`Follower`] keeps a query's current result, and [`Watch`] streams its changes.
 //! - [`Publisher`] pushes a node's [`Table`]s exactly once while it holds the lease on the node's name.
 //! - [`config`] publishes a node's configuration and applies `SET CONFIG` changes.
 //! - [`kill`] handles `KILL … ON NODE` requests.
@@ -12,7 +12,7 @@
 //!
 //! The SDK requires a Tokio runtime. The `unum_client` crate re-exports it and has a usage example.
 //!
-//! Without the default feature `full`, it has only what `unum-node` needs to publish and to receive settings.
+//! Without the default feature `full`, it has only what `unum-node` needs to publish, follow and receive settings.
 
 #![warn(missing_docs)]
 
@@ -32,12 +32,14 @@ mod error;
 mod error_code;
 #[cfg(feature = "full")]
 pub mod export;
-mod follow;
 pub mod kill;
+#[doc(hidden)]
+pub mod live;
 mod mapping;
 #[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod multiset;
+mod node_messages;
 mod publisher;
 mod reconnect;
 #[cfg(feature = "full")]
@@ -60,6 +62,7 @@ pub use client::Client;
 pub use error::Error;
 #[cfg(feature = "full")]
 pub use error_code::{ErrorCode, QueryError};
+pub use live::{Follower, LiveResult, PendingResult};
 #[doc(hidden)]
 pub use mapping::column_value;
 pub use mapping::to_value;

@@ -103,12 +103,16 @@ impl Multiset {
 }
 
 /// Keeps only names and types, because nullability can differ between two plans of one query.
-fn nullable(schema: &Schema) -> SchemaRef {
+pub fn nullable(schema: &Schema) -> SchemaRef {
     let fields = schema.fields().iter().map(|field| Field::new(field.name(), field.data_type().clone(), true));
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
-fn keys(rows: &RecordBatch) -> Result<Rows, ArrowError> {
+/// See [`Multiset::keys`].
+///
+/// # Errors
+/// If a column type cannot be compared.
+pub fn keys(rows: &RecordBatch) -> Result<Rows, ArrowError> {
     let fields = rows.columns().iter().map(|column| SortField::new(column.data_type().clone()));
     RowConverter::new(fields.collect())?.convert_columns(rows.columns())
 }

@@ -17,7 +17,7 @@
 //! - [`history`] has the index of samples, and [`rules`] has rules and their findings.
 //! - [`table_options`] has the keys and reservations of tables, and [`producers`] follows their counters' processes.
 //! - [`past`] limits finished changes, tombstones and unused leases.
-//! - [`columnar`] has Arrow views of tables.
+//! - [`columnar`] has Arrow views of tables, and [`differences`] compares two states.
 //!
 //! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::encoded_records`].
 
@@ -31,6 +31,7 @@ mod command;
 mod compatibility;
 pub mod config;
 mod delta;
+pub mod differences;
 mod encoding;
 pub mod history;
 mod invariants;

@@ -120,7 +120,7 @@ pub struct Table {
 }
 
 /// One node's rows of one table.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
     /// The rows, in the schema's column order. A row may omit trailing columns, and its values may have narrower types
     /// than their columns.

@@ -26,6 +26,7 @@ use crate::syntax::names::current_schema;
 use crate::syntax::{Digest, Tokens};
 use crate::tables::lookup::SmallRows;
 use crate::tables::read_context::ReadContext;
+use crate::tables::tracking;
 use crate::variables::Context;
 use crate::{Error, Limits, statement, variables};
 
@@ -296,6 +297,7 @@ impl Engine {
         runnable: Arc<dyn ExecutionPlan>,
         tasks: Arc<TaskContext>,
     ) -> Result<Execution, Error> {
+        tracking::record(view, plan, &runnable);
         let memory = memory_of(&tasks)?;
         let stream =
             datafusion::physical_plan::execute_stream(runnable, tasks).map_err(|error| memory.explain(error))?;

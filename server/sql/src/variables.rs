@@ -11,6 +11,7 @@ use unum_proto::model::{Consistency, QueryId, SqlSession};
 
 use crate::mysql::functions::zone::Zone;
 use crate::syntax::modes;
+use crate::tables::tracking::{self, Audience};
 use crate::{Error, ErrorKind, Limits, Named, suggest};
 
 /// A system variable.
@@ -108,11 +109,13 @@ impl<'a> Context<'a> {
 
     /// The session's user.
     pub fn user(&self) -> &'a str {
+        tracking::restrict_to(Audience::User);
         self.mark_accessed(self.user)
     }
 
     /// The statement's ID in `processlist`.
     pub fn query_id(&self) -> QueryId {
+        tracking::restrict_to(Audience::Connection);
         self.mark_accessed(self.query_id)
     }
 }

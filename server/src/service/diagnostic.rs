@@ -51,9 +51,9 @@ impl watch::Error {
     pub(crate) fn diagnostic(&self) -> Diagnostic {
         let code = match self {
             Self::Query(error) => return error.diagnostic(),
-            Self::TooMany(_) => Code::Overloaded,
+            Self::TooMany(_) | Self::LiveLimit { .. } => Code::Overloaded,
             Self::SchemaChanged => Code::SchemaChanged,
-            Self::SlowClient(_) => Code::Timeout,
+            Self::SlowClient(_) | Self::Overtaken => Code::Timeout,
         };
         Diagnostic::new(code, self.to_string())
     }

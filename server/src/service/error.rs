@@ -9,7 +9,7 @@ use crate::service::auth::principal::AuthorizationError;
 use crate::service::query_registry::AdmissionError;
 
 /// Why a query failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
     /// The read barrier failed.
     #[error(transparent)]
@@ -103,6 +103,14 @@ impl Error {
     /// Creates an invalid-statement error.
     pub(in crate::service) fn refused(why: impl Into<String>) -> Self {
         Self::Sql(unum_sql::Error::Invalid(why.into()))
+    }
+
+    /// The error for a client that has seen a later revision than a read barrier returned.
+    pub(in crate::service) fn unknown_revision(seen: u64, newest: u64) -> Self {
+        Self::refused(format!(
+            "the client has seen revision {seen}, but the cluster's latest revision is {newest}: the cluster was \
+             recreated or is a different cluster; reconnect"
+        ))
     }
 
     /// Whether this is an authorization failure.

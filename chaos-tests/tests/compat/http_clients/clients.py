@@ -46,7 +46,8 @@ def description():
     openapi_spec_validator.validate(doc)
     schema = lambda name: jsonschema.Draft202012Validator({**doc, "$ref": f"#/components/schemas/{name}"})
     publishing = ["/v1/ingest/register", "/v1/ingest/publish", "/v1/ingest/release", "/v1/config/read", "/v1/config/watch", "/v1/config/report"]
-    assert list(doc["paths"]) == ["/v1/query", "/v1/watch", "/v1/report", "/v1/push", "/v1/session", *publishing]
+    reading = ["/v1/query", "/v1/watch", "/v1/follow"]
+    assert list(doc["paths"]) == [*reading, "/v1/report", "/v1/push", "/v1/session", *publishing]
     assert httpx.get(URL + "s").json()["status"] == 404
     other = httpx.request("PUT", URL)
     assert other.status_code == 405 and other.headers["allow"] and "POST for /v1/query" in other.json()["detail"], other.text

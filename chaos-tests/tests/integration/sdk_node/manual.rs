@@ -9,6 +9,8 @@ const EXAMPLES: &[&str] = &[
     "client/node/examples/quick_start.rs",
     "client/node/examples/worker.rs",
     "client/node/examples/nested.rs",
+    "client/node/examples/proxy.rs",
+    "client/node/examples/backend.rs",
     "client/examples/decode.rs",
     "client/python/examples/quick_start.py",
     "client/python/examples/decode.py",
@@ -33,7 +35,7 @@ fn code_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
     let root = root()?;
     let examples = EXAMPLES.iter().map(|path| Ok(unindented(&read(&root.join(path))?))).collect::<Result<Vec<_>>>()?;
     // The Python package's own tests run the first block of its page.
-    for (page, skipped) in [("README.md", 0), ("docs/SDK.md", 0), ("docs/PYTHON.md", 1)] {
+    for (page, skipped) in [("README.md", 0), ("docs/SDK.md", 0), ("docs/FOLLOW.md", 0), ("docs/PYTHON.md", 1)] {
         let mut blocks = Page::parse(&read(&root.join(page))?).blocks.split_off(skipped);
         // The workspace does not have aws-lc-rs, so only `.ci/outside` can compile the line that installs it.
         blocks

@@ -29,7 +29,7 @@ use self::setting::Control;
 pub use self::setting::Setting;
 pub use self::value::SettingValue;
 use crate::panics::lock;
-use crate::shared::Shared;
+use crate::shared::{Shared, Urgency};
 
 /// How long a change waits for a setting's validator and callback before it is reported as failed.
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -111,7 +111,7 @@ impl Settings {
     async fn change_and_push(self, changes: Vec<Change>, shared: Arc<Shared>) -> Vec<ConfigOutcome> {
         let outcomes = self.change(changes, &shared).await;
         // Push first, so that a client that sees the outcome also sees the value. A failure is in the node's status.
-        let _ = shared.request_push().await;
+        let _ = shared.request_push(Urgency::Batched).await;
         outcomes
     }
 

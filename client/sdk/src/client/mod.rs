@@ -26,12 +26,12 @@ const DISCOVERY_PAUSE_MAX: Duration = Duration::from_secs(10);
 /// A cluster client that fails over between replicas. Clones share the connections and the SQL session (`USE` and
 /// `SET`).
 #[derive(Debug, Clone)]
-#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "only `query` reads the SQL session"))]
+#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "only `query` reads the consistency level"))]
 pub struct Client {
     pub(crate) endpoints: Endpoints,
     pub(crate) timeout: Duration,
     consistency: Consistency,
-    user: String,
+    pub(crate) user: String,
     pub(crate) session: Session,
     sql_session: Arc<Mutex<SqlSession>>,
     discovery_backoff: Arc<Mutex<Backoff>>,
@@ -42,6 +42,10 @@ impl Client {
         let (session, sql_session) = (Session::default(), Arc::default());
         let discovery_backoff = Arc::new(Mutex::new(Backoff::up_to(DISCOVERY_PAUSE_MAX)));
         Self { endpoints, timeout, consistency, user, session, sql_session, discovery_backoff }
+    }
+
+    pub(crate) fn sql_session(&self) -> SqlSession {
+        self.sql_session.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Advances to the first endpoint that accepts a TCP connection.

@@ -77,10 +77,6 @@ impl Client {
         Ok(self.send_statement(sql, values, session).await?.into())
     }
 
-    pub(crate) fn sql_session(&self) -> SqlSession {
-        self.sql_session.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
     /// The request for a statement of this client.
     pub(crate) fn statement(
         &self,

@@ -1,11 +1,14 @@
-//! The mapping from a program's types to values, for rows and parameters. `result::decode` is its inverse.
+//! The mapping from a program's types to values, for rows and parameters. `decode` is its inverse.
 //!
 //! `scalar` converts what has a column type of its own, and `json` everything else. `convert` then fits the value to
 //! its column.
 
+pub(crate) mod cell;
 mod convert;
+pub(crate) mod decode;
 mod json;
 mod scalar;
+pub(crate) mod text;
 
 use serde::Serialize;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;

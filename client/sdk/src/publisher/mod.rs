@@ -73,6 +73,7 @@ pub struct Publisher {
     node: NodeDescription,
     instance: OwnInstance,
     take_over: bool,
+    is_urgent: bool,
     /// The last sentence of [`Error::NameHeld`].
     lease_remedy: Cow<'static, str>,
     /// Tables that the publisher cannot provide, with the reasons.
@@ -104,6 +105,7 @@ impl Publisher {
             node,
             instance: OwnInstance::of_process(),
             take_over: false,
+            is_urgent: false,
             lease_remedy: LEASE_REMEDY.into(),
             left_out: Vec::new(),
             epoch: None,
@@ -174,6 +176,12 @@ impl Publisher {
         self.has_lost_lease
     }
 
+    /// Sets whether the following pushes are written at once. By default, a busy cluster holds a push for up to 120 ms
+    /// to fill a batch. Leave it off for periodic pushes, because each batch costs the cluster a log entry.
+    pub fn set_urgent(&mut self, is_urgent: bool) {
+        self.is_urgent = is_urgent;
+    }
+
     /// Sets the node's IP address for subsequent pushes.
     pub fn set_ip(&mut self, ip: impl Into<String>) {
         self.node.ip = ip.into();
@@ -208,7 +216,7 @@ impl Publisher {
     #[cfg(feature = "full")]
     #[doc(hidden)]
     pub fn collectors(&self) -> futures::stream::BoxStream<'static, unum_proto::wire::CollectorSet> {
-        Box::pin(crate::follow::follow(
+        Box::pin(crate::node_messages::follow(
             self.endpoints.clone(),
             self.node.key.clone(),
             self.timeout,

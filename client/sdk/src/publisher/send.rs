@@ -66,7 +66,8 @@ impl Publisher {
                 continue;
             }
             let (name, is_visible) = (part.schema.name.clone(), part.placement.is_visible());
-            let message = self.message(epoch, vec![part], (&refused, &plan), whole)?.into();
+            let mut message = DeltaPush::from(self.message(epoch, vec![part], (&refused, &plan), whole)?);
+            message.is_urgent = self.is_urgent;
             self.unsettled = None;
             let ack = Box::pin(self.send_until(&message, deadline)).await?.ok_or_else(rows_requested_again)?;
             deadline = Instant::now() + self.timeout;
@@ -79,7 +80,8 @@ impl Publisher {
         let mut push = self.message(epoch, last, (&refused, &plan), whole)?;
         push.unchanged.clone_from(&plan.unchanged);
         push.check_unchanged()?;
-        let message = DeltaPush::new(push, plan.deltas.clone())?;
+        let mut message = DeltaPush::new(push, plan.deltas.clone())?;
+        message.is_urgent = self.is_urgent;
         let plan = if has_notes { plan.without_bases() } else { plan };
         Ok((Arc::new(Prepared { message, plan, fallback, sent_before }), deadline))
     }

@@ -1,6 +1,5 @@
 //! Query results, as typed rows or Arrow record batches.
 
-mod cell;
 mod decode;
 mod small;
 
@@ -11,9 +10,10 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{self as types, DataType as ArrowType, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use unum_proto::fallback;
-use unum_proto::model::{Cells, DataType, Diagnostic, ReplicaId, ResultFooter, ResultHeader, ValueRef};
+use unum_proto::model::{Cells, DataType, Diagnostic, ReplicaId, ResultFooter, ResultHeader, Value, ValueRef};
 
 use crate::Error;
+use crate::mapping::text;
 use crate::transport::{RawResult, Rows};
 
 /// The complete result of a query, read at one revision.
@@ -169,28 +169,16 @@ impl<'a> Found<'a> {
     /// fraction. Returns `None` for NULL.
     fn shown(self) -> Option<String> {
         match self {
-            Self::Plain(value) => Some(match value {
-                ValueRef::Null => return None,
-                ValueRef::Bool(value) => value.to_string(),
-                ValueRef::Int64(value) => value.to_string(),
-                ValueRef::UInt64(value) => value.to_string(),
-                ValueRef::Float64(value) => double(value),
-                ValueRef::Text(value) => value.to_owned(),
-                ValueRef::Bytes(value) => value.iter().map(|byte| format!("{byte:02x}")).collect(),
-                ValueRef::Timestamp(value) => time(value, "%.6f")?,
-            }),
+            Self::Plain(value) => text::shown(value),
             Self::Other(array, index) => match array.data_type() {
                 ArrowType::Timestamp(TimeUnit::Second, _) => {
-                    let seconds = array.as_primitive::<types::TimestampSecondType>().value(index);
-                    time(seconds.checked_mul(1_000_000)?, "")
+                    text::time(array.as_primitive::<types::TimestampSecondType>().value(index))
                 }
                 ArrowType::Timestamp(TimeUnit::Millisecond, _) => {
                     let millis = array.as_primitive::<types::TimestampMillisecondType>().value(index);
-                    time(millis.checked_mul(1_000)?, "%.3f")
+                    Some(format!("{}.{:03}", text::time(millis.div_euclid(1000))?, millis.rem_euclid(1000)))
                 }
-                ArrowType::Timestamp(TimeUnit::Microsecond, _) => {
-                    time(array.as_primitive::<types::TimestampMicrosecondType>().value(index), "%.6f")
-                }
+                ArrowType::Timestamp(TimeUnit::Microsecond, _) => Self::of(array, index).shown(),
                 _ => {
                     let formatter = ArrayFormatter::try_new(array, &FormatOptions::default()).ok()?;
                     Some(formatter.value(index).to_string())
@@ -200,9 +188,32 @@ impl<'a> Found<'a> {
     }
 }
 
-fn time(micros: i64, digits: &str) -> Option<String> {
-    let time = chrono::DateTime::from_timestamp_micros(micros)?;
-    Some(time.format(&format!("%Y-%m-%d %H:%M:%S{digits}")).to_string())
+/// The nanoseconds since the Unix epoch, if the array has timestamps.
+fn timestamp_nanos(array: &dyn Array, index: usize) -> Option<i128> {
+    let ArrowType::Timestamp(unit, _) = array.data_type() else { return None };
+    let (count, nanos_each) = match unit {
+        TimeUnit::Second => (array.as_primitive::<types::TimestampSecondType>().value(index), 1_000_000_000),
+        TimeUnit::Millisecond => (array.as_primitive::<types::TimestampMillisecondType>().value(index), 1_000_000),
+        TimeUnit::Microsecond => (array.as_primitive::<types::TimestampMicrosecondType>().value(index), 1_000),
+        TimeUnit::Nanosecond => (array.as_primitive::<types::TimestampNanosecondType>().value(index), 1),
+    };
+    Some(i128::from(count) * nanos_each)
+}
+
+/// The value at `index` in one of the catalog's types, or else as text.
+#[doc(hidden)]
+pub fn value(array: &dyn Array, index: usize) -> Value {
+    match Found::of(array, index) {
+        Found::Plain(value) => value.into(),
+        _ if *array.data_type() == ArrowType::Null => Value::Null,
+        other => {
+            let micros = timestamp_nanos(array, index).and_then(|nanos| nanos.div_euclid(1000).try_into().ok());
+            let typed = micros
+                .map(Value::Timestamp)
+                .or_else(|| i64::from_value(other).filter(|_| array.data_type().is_integer()).map(Value::Int64));
+            typed.unwrap_or_else(|| other.shown().into())
+        }
+    }
 }
 
 /// Conversion from a result value to a Rust type.
@@ -283,16 +294,6 @@ impl FromValue for bool {
 /// Formats the value at `index` as MySQL displays it. Returns `None` for NULL.
 pub fn shown(array: &dyn Array, index: usize) -> Option<String> {
     Found::of(array, index).shown()
-}
-
-/// Formats a double with the fewest digits that round-trip, using an exponent from 10^15 upward and below 10^-15.
-fn double(value: f64) -> String {
-    const POINT_MAX: i32 = 15;
-    let scientific = format!("{value:e}");
-    match scientific.split_once('e').and_then(|(_, exponent)| exponent.parse::<i32>().ok()) {
-        Some(exponent) if !(-POINT_MAX..POINT_MAX).contains(&exponent) => scientific,
-        _ => format!("{value}"),
-    }
 }
 
 /// Returns strings unchanged and formats values of every other type for display.

@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::Uri;
-use unum_proto::model::limits::MEMBERS_MAX;
+use unum_proto::model::limits::{MEMBERS_MAX, TTL_MS_DEFAULT};
 use unum_proto::model::{Address, NodeDescription};
 use unum_proto::pki::tls::Certificates;
 
@@ -153,20 +153,35 @@ impl Endpoints {
     /// Creates the endpoints for one publisher. A hash of the first publisher's name selects the first group's
     /// endpoint, which spreads a fleet across the replicas. Further groups take the following ones.
     pub(crate) fn for_publisher(&self, node: &NodeDescription) -> Self {
+        let mut hasher = DefaultHasher::new();
+        node.key.hash(&mut hasher);
+        self.in_group(hasher.finish(), node.ttl_ms)
+    }
+
+    /// Creates the endpoints for one live query. It takes a publisher's place on a connection, but fails over alone: a
+    /// replica that refuses it may still accept pushes.
+    pub(crate) fn for_follower(&self) -> Self {
+        let group = self.in_group(rand::random(), TTL_MS_DEFAULT);
+        let index = lock(&group.cursor.position).index;
+        Self { cursor: Cursor::new(index, Arc::clone(&group.cursor.connections), group.cursor.keepalive), ..group }
+    }
+
+    /// The runtime that drives the connections.
+    pub(crate) fn runtime(&self) -> &Handle {
+        &self.pool.runtime
+    }
+
+    fn in_group(&self, hash: u64, ttl_ms: u32) -> Self {
         let mut groups = lock(&self.pool.groups);
         let free = groups.iter().position(|group| Arc::strong_count(&group.slots) <= PUBLISHERS_PER_CONNECTION);
         let number = free.unwrap_or(groups.len());
         if free.is_none() {
             let (first, connections) = match groups.last() {
                 Some(last) => (last.first + 1, Connections::default()),
-                None => {
-                    let mut hasher = DefaultHasher::new();
-                    node.key.hash(&mut hasher);
-                    (hasher.finish() as usize, Arc::clone(&self.cursor.connections))
-                }
+                None => (hash as usize, Arc::clone(&self.cursor.connections)),
             };
             let first = first % self.pool.configured.len();
-            let keepalive = Keepalive::of_publisher(Duration::from_millis(node.ttl_ms.into()));
+            let keepalive = Keepalive::of_publisher(Duration::from_millis(ttl_ms.into()));
             groups.push(Group { cursor: Cursor::new(first, connections, keepalive), first, slots: Arc::default() });
         }
         let group = &groups[number];

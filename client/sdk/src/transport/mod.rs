@@ -18,6 +18,7 @@ mod endpoints;
 #[cfg(feature = "full")]
 mod export;
 mod kill;
+mod live;
 mod login;
 #[cfg(feature = "full")]
 mod lookups;
@@ -32,6 +33,7 @@ mod query;
 mod raw_result;
 #[cfg(feature = "full")]
 mod replies;
+mod request_size;
 mod shared_pushes;
 mod silence;
 mod status;
@@ -51,6 +53,7 @@ pub(crate) use endpoints::{Endpoint, Endpoints};
 #[cfg(feature = "full")]
 pub(crate) use export::{ExportStream, export_block, list_blocks};
 pub(crate) use kill::report_kill;
+pub(crate) use live::LiveStream;
 pub(crate) use login::LogIn;
 #[cfg(feature = "full")]
 pub(crate) use maintenance::{backup, finalize_upgrade, init, upgrade_status};
@@ -58,9 +61,10 @@ pub(crate) use node_stream::{NodeMessage, NodeStream};
 pub use option_names::OptionNames;
 pub(crate) use publish::{PublishStream, register, release};
 #[cfg(feature = "full")]
-pub(crate) use query::{check_size, execute};
+pub(crate) use query::execute;
 #[cfg(feature = "full")]
 pub(crate) use raw_result::{RawResult, Rows};
+pub(crate) use request_size::check_size;
 pub(crate) use status::no_answer;
 pub(crate) use tables::text_columns;
 #[cfg(feature = "full")]

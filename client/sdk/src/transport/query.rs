@@ -6,11 +6,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
-use unum_proto::model::limits::{MESSAGE_BYTES_MAX, WAIT_MS_MAX};
+use unum_proto::model::limits::WAIT_MS_MAX;
 use unum_proto::model::{Query, ResultHeader};
 use unum_proto::wire::{QueryReply, QueryRequest};
 
@@ -46,25 +45,6 @@ const REFUSAL_PAUSE: Duration = Duration::from_millis(30);
 
 /// The HTTP/2 connection preface, which a running replica answers immediately.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-
-/// Room for the fields that each attempt sets.
-const ATTEMPT_FIELDS_BYTES: usize = 16;
-
-/// Refuses a request that is too large to send. tonic would reset its stream, which looks like a network failure.
-pub(crate) fn check_size(query: &Query) -> Result<(), Error> {
-    // All other fields have much lower limits.
-    if query.parameters.is_empty() {
-        return Ok(());
-    }
-    let bytes = QueryRequest::from(query).encoded_len() + ATTEMPT_FIELDS_BYTES;
-    if bytes > MESSAGE_BYTES_MAX {
-        return Err(Error::Refused(format!(
-            "the statement and its parameters have {bytes} bytes, and the limit is {MESSAGE_BYTES_MAX}; send smaller \
-             parameters, or push the values as a table"
-        )));
-    }
-    Ok(())
-}
 
 /// Runs a query at one endpoint. The result must begin within `time.share` and end within `time.rest`.
 ///

@@ -84,10 +84,7 @@ pub(super) fn to_attempt_at_statement(endpoint: &Endpoint, status: &Status) -> A
 /// Like [`to_attempt`], for a `service` that version 0.1.0 lacks. Another endpoint may have been upgraded already.
 #[cfg(feature = "full")]
 pub(super) fn to_attempt_if_served(endpoint: &Endpoint, status: &Status, service: &str, feature: &str) -> Attempt {
-    // With authentication enabled, version 0.1.0 returns PERMISSION_DENIED for unknown methods.
-    let is_denied =
-        status.code() == Code::PermissionDenied && unum_proto::fallback::is_unknown_service(status.message(), service);
-    if status.code() != Code::Unimplemented && !is_denied {
+    if !is_unserved(status, service) {
         return to_attempt(endpoint, status);
     }
     let addr = &endpoint.addr;
@@ -95,6 +92,14 @@ pub(super) fn to_attempt_if_served(endpoint: &Endpoint, status: &Status, service
         "{addr} does not serve {feature}: the replica is too old, or this is not its client port; use a replica with \
          version 0.2.0 or later"
     ))
+}
+
+/// Whether the replica lacks the `service`. With authentication enabled, it denies unknown methods.
+pub(super) fn is_unserved(status: &Status, service: &str) -> bool {
+    match status.code() {
+        Code::PermissionDenied => unum_proto::fallback::is_unknown_service(status.message(), service),
+        code => code == Code::Unimplemented,
+    }
 }
 
 /// Whether the status was generated locally by a failure to connect.

@@ -54,7 +54,7 @@ impl WatchStream {
     /// Returns when the replica has passed a read barrier.
     pub(crate) async fn open(
         endpoint: Endpoint,
-        (query, interval): (&Query, Duration),
+        (query, interval): (&Query, Option<Duration>),
         resume_token: &str,
         time: Time,
         last: &LastFailure,
@@ -62,8 +62,9 @@ impl WatchStream {
         last.set_number(0);
         let request = wire::WatchRequest {
             query: Some(query.into()),
-            // 0 would select the default.
-            interval_ms: u32::try_from(interval.as_millis()).unwrap_or(u32::MAX).max(1),
+            // 0 selects the default.
+            interval_ms: interval.map_or(0, |interval| u32::try_from(interval.as_millis()).unwrap_or(u32::MAX).max(1)),
+            on_change: interval.is_none(),
             resume_token: resume_token.to_owned(),
         };
         let mut client = QueryWatchClient::new(endpoint.channel.clone())

@@ -76,7 +76,8 @@ pub(super) struct Follower {
     pub(super) endpoints: Endpoints,
     /// The watched query. Its timeout also limits each failover.
     pub(super) query: Query,
-    pub(super) interval: Duration,
+    /// `None` if the query runs on change.
+    pub(super) interval: Option<Duration>,
 }
 
 impl Follower {

@@ -66,7 +66,29 @@ impl Client {
         parameters: impl IntoIterator<Item = Value>,
         interval: Duration,
     ) -> Result<Watch, QueryError> {
-        let query = self.statement(sql, parameters.into_iter().collect(), self.sql_session())?;
+        self.open_watch(sql, parameters.into_iter().collect(), Some(interval)).await
+    }
+
+    /// Like [`Client::watch_with`], but the query runs when its inputs change, and shares its runs with equal queries.
+    /// A replica before 0.5.0 reruns it every second instead.
+    ///
+    /// # Errors
+    /// Those of [`Client::watch`].
+    pub async fn watch_on_change(
+        &self,
+        sql: &str,
+        parameters: impl IntoIterator<Item = Value>,
+    ) -> Result<Watch, QueryError> {
+        self.open_watch(sql, parameters.into_iter().collect(), None).await
+    }
+
+    async fn open_watch(
+        &self,
+        sql: &str,
+        parameters: Vec<Value>,
+        interval: Option<Duration>,
+    ) -> Result<Watch, QueryError> {
+        let query = self.statement(sql, parameters, self.sql_session())?;
         let query = Query { timeout: self.timeout, ..query };
         let follower = Arc::new(Follower { endpoints: self.endpoints.clone(), query, interval });
         let (stream, position) = follower.connect(None, None, &LastFailure::default()).await?;

@@ -55,7 +55,11 @@ impl SchemasSent {
 
     /// Like [`SchemasSent::push`], for a push with deltas.
     pub fn delta_push(&mut self, push: &DeltaPush) -> wire::Push {
-        wire::Push { deltas: push.deltas.iter().map(Into::into).collect(), ..self.push(&push.push) }
+        wire::Push {
+            deltas: push.deltas.iter().map(Into::into).collect(),
+            urgent: push.is_urgent,
+            ..self.push(&push.push)
+        }
     }
 }
 
@@ -66,7 +70,7 @@ impl SchemasSeen {
     /// If the push as a whole is invalid or has deltas. The cache remains usable for later pushes.
     pub fn push(&mut self, wire: wire::Push) -> Result<Push, Invalid> {
         match self.delta_push(wire)? {
-            DeltaPush { push, deltas } if deltas.is_empty() => Ok(push),
+            DeltaPush { push, deltas, .. } if deltas.is_empty() => Ok(push),
             _ => Err(Invalid::new("this receiver does not support deltas", "send full snapshots")),
         }
     }
@@ -76,7 +80,7 @@ impl SchemasSeen {
     /// # Errors
     /// If the push as a whole is invalid.
     pub fn delta_push(&mut self, wire: wire::Push) -> Result<DeltaPush, Invalid> {
-        self.within(wire, PUSH_BYTES_MAX)
+        Ok(DeltaPush { is_urgent: wire.urgent, ..self.within(wire, PUSH_BYTES_MAX)? })
     }
 
     /// Like [`SchemasSeen::delta_push`], for a push relayed by another replica. The size limit is doubled, because the

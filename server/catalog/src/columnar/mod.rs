@@ -114,6 +114,13 @@ fn build_column<'a>(
     build(data_type, runs.flat_map(cell))
 }
 
+/// One column of `cluster_T` over the rows of these nodes, without using or filling the cache.
+pub fn column_of_nodes(state: &State, table: &Table, nodes: &[&NodeKey], position: usize) -> ArrayRef {
+    let snapshots = nodes.iter().filter_map(|node| table.snapshots.get_key_value(*node));
+    let runs = snapshots.flat_map(|(node, snapshot)| table.packed_runs(node, snapshot).map(move |run| (node, run)));
+    build_column(state, table, position, runs)
+}
+
 /// Columns of `cluster_T` over one node's rows, which are stored by column.
 fn node_columns(
     state: &State,

@@ -35,7 +35,8 @@ impl SubAssign for Part {
 }
 
 /// A record with its precomputed hash and size.
-#[derive(Debug, Clone, PartialEq)]
+// With `Eq`, an `Arc` compares addresses first, so comparing two states skips the records that they share.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hashed<T> {
     value: T,
     part: Part,

@@ -221,6 +221,8 @@ impl PartialEq for StoredRows {
     }
 }
 
+impl Eq for StoredRows {}
+
 impl Serialize for StoredRows {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.packed().serialize(serializer)

@@ -18,6 +18,8 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use unum_proto::model::{Diagnostic, DiagnosticCode};
 
+use crate::tables::tracking::Trace;
+
 /// Rows evaluated between cancellation checks. A single row can take a millisecond.
 const ROWS_PER_CANCEL_CHECK: usize = 4;
 
@@ -34,6 +36,7 @@ pub struct Running {
     /// Total bytes of values produced without a memory reservation.
     made: Arc<AtomicUsize>,
     pub(super) told: Arc<Mutex<Told>>,
+    pub(crate) trace: Option<Trace>,
 }
 
 /// The warnings of a statement.
@@ -109,6 +112,11 @@ pub(crate) fn nested() -> Running {
 /// Calls `ask` with the current statement's context, if there is one.
 pub(super) fn with<T>(ask: impl FnOnce(&Running) -> T) -> Option<T> {
     RUNNING.try_with(ask).ok()
+}
+
+/// The trace of the current statement, if it has one.
+pub(crate) fn trace() -> Option<Trace> {
+    with(|running| running.trace.clone()).flatten()
 }
 
 /// Whether the current statement is cancelled. If so, long computations may stop early with an arbitrary result.

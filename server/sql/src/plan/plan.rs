@@ -37,6 +37,8 @@ pub(crate) struct Plan {
     pub is_cooperative: bool,
     /// Whether its result depends only on the statement and the rows that its scans return.
     pub is_deterministic: bool,
+    /// Whether it reads the clock, or calls a function such as `RAND()`.
+    pub is_volatile: bool,
     /// The batch size of the operators.
     pub batch_rows: usize,
     /// The schema hash of each table in `tables`, or `None` for a table whose schema cannot change.

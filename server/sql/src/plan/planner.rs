@@ -153,7 +153,8 @@ impl Planner {
         let reads_history = expansion.generated_names > 0 || tables.iter().any(|(schema, _)| schema == HISTORY);
         let reads_clock = lowering.asked_for_now || calls(&logical, Volatility::Stable)?;
         let is_cacheable = !expansion.uses_session && !reads_history && !reads_clock;
-        let is_deterministic = is_cacheable && !calls(&logical, Volatility::Volatile)?;
+        let is_volatile = reads_clock || calls(&logical, Volatility::Volatile)?;
+        let is_deterministic = is_cacheable && !is_volatile;
         let plan = |(physical, batch_rows): (Arc<dyn ExecutionPlan>, usize), parameters| {
             Arc::new(Plan {
                 batch_rows,
@@ -166,6 +167,7 @@ impl Planner {
                 // Also require a reusable plan, because non-reusable operators can contain subplans that are not among
                 // their children.
                 is_deterministic: is_deterministic && is_reusable(&physical),
+                is_volatile,
                 is_cooperative: cooperative_joins::is_cooperative(&physical),
                 schemas: tables.iter().map(|(schema, table)| view.schema_hash(schema, table).flatten()).collect(),
                 tables: tables.clone(),

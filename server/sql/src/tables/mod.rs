@@ -32,6 +32,7 @@ pub mod scan;
 pub(crate) mod schema_drift;
 pub(crate) mod stored_views;
 mod system_scan;
+pub mod tracking;
 pub mod unum;
 mod visibility;
 pub(crate) mod warnings;

@@ -73,6 +73,15 @@ fn options() -> Result<IpcWriteOptions, Status> {
 pub(super) struct ArrowStream(StreamEncoder);
 
 impl ArrowStream {
+    /// Encodes a whole stream of one batch.
+    pub(super) fn of_batch(rows: &RecordBatch, schemas: &EncodedSchemas) -> Result<Vec<u8>, Status> {
+        let mut out = Vec::new();
+        let mut stream = Self::begin(rows.schema_ref(), schemas, &mut out)?;
+        stream.write(rows, &mut out)?;
+        stream.end(&mut out);
+        Ok(out)
+    }
+
     /// Begins a stream by writing its schema.
     pub(super) fn begin(schema: &SchemaRef, encoded: &EncodedSchemas, out: &mut Vec<u8>) -> Result<Self, Status> {
         out.extend_from_slice(&encoded.get(schema)?);

@@ -32,7 +32,7 @@ const USERS: &[Kind] = &[Kind::User];
 
 /// The client port's methods and the kinds of caller allowed for each. The services themselves check that a node acts
 /// only as itself.
-const METHODS: [(&str, &[Kind]); 40] = [
+const METHODS: [(&str, &[Kind]); 41] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),
@@ -50,6 +50,7 @@ const METHODS: [(&str, &[Kind]); 40] = [
     ("/unum.v1.Ingest/Publish", ALL),
     ("/unum.v1.Ingest/Register", ALL),
     ("/unum.v1.Ingest/Release", ALL),
+    ("/unum.v1.LiveQuery/Follow", USERS),
     ("/unum.v1.Query/Execute", USERS),
     ("/unum.v1.Query/LookUp", USERS),
     ("/unum.v1.QueryWatch/Watch", USERS),

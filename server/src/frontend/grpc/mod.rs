@@ -16,6 +16,8 @@ mod handshakes;
 mod history;
 mod ingest;
 mod limits;
+mod live_encoding;
+mod live_query;
 mod long_errors;
 mod lookups;
 mod push_pipeline;
@@ -35,6 +37,7 @@ mod zero_copy;
 
 pub use bootstrap::serve_founder;
 pub use limits::PortRole;
+pub(crate) use server::serve_clients;
 pub use server::{Services, serve, serve_peers};
 
 // Alias for the name that earlier releases used.

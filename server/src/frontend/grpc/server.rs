@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
@@ -18,6 +19,7 @@ use unum_proto::wire::founding_server::FoundingServer;
 use unum_proto::wire::history_export_server::HistoryExportServer;
 use unum_proto::wire::history_transfer_server::HistoryTransferServer;
 use unum_proto::wire::ingest_server::IngestServer;
+use unum_proto::wire::live_query_server::LiveQueryServer;
 use unum_proto::wire::query_server::QueryServer;
 use unum_proto::wire::query_watch_server::QueryWatchServer;
 use unum_proto::wire::replica_server::ReplicaServer;
@@ -41,6 +43,7 @@ use super::export::ExportApi;
 use super::history::{HistoryApi, TotalsApi};
 use super::ingest::IngestApi;
 use super::limits::{PortRole, connections, limited};
+use super::live_query::{LiveQueryApi, with_shared_body};
 use super::query::QueryApi;
 use super::replica::ReplicaApi;
 use super::sessions::SessionsApi;
@@ -64,6 +67,7 @@ use crate::service::history::HistoryService;
 use crate::service::ingest::IngestService;
 use crate::service::node_config::{ConfigService, KillService};
 use crate::service::query::QueryService;
+use crate::service::watch::live::LiveQueries;
 
 /// Size limit for unauthenticated requests, which hold only a name, password or key.
 const ACCESS_MESSAGE_BYTES_MAX: usize = 4 * 1024;
@@ -146,6 +150,17 @@ pub async fn serve(
     services: Services,
     stop: CancellationToken,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let (live, hub) = LiveQueries::new(Arc::clone(&services.query), stop.clone());
+    tokio::try_join!(serve_clients(listener, services, live, stop), hub.map(Ok)).map(drop)
+}
+
+/// Like [`serve`], with the live queries that the HTTP port shares.
+pub(crate) async fn serve_clients(
+    listener: Listener,
+    services: Services,
+    live: LiveQueries,
+    stop: CancellationToken,
+) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let Services { group, ingest, query, admin, upgrades, backups, history, config, log_ins, enrolments, revocations } =
         services;
     let accepted = connections(listener, PortRole::Clients, group.replica(), MemberAddresses::default(), revocations);
@@ -177,11 +192,13 @@ pub async fn serve(
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let flight = flight::service(Arc::clone(&query), log_ins.clone());
+    let live = LiveQueryApi { live, log_ins: log_ins.clone() };
     let watch =
-        WatchApi { queries: Arc::clone(&query), log_ins: log_ins.clone(), schemas: Arc::default(), stop: stop.clone() };
+        WatchApi { queries: Arc::clone(&query), live: live.clone(), schemas: Arc::default(), stop: stop.clone() };
     let watch = QueryWatchServer::new(watch)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let live = LiveQueryServer::new(live).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let query = QueryServer::new(QueryApi::new(query, stop.clone()))
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
@@ -200,7 +217,9 @@ pub async fn serve(
     let (of_cluster, permitted) = (cluster.clone(), Arc::new(log_ins.clone()));
     limited(PortRole::Clients)
         .layer(MapResponseLayer::new(long_errors::shortened))
-        .layer(MapResponseLayer::new(move |answer| of_cluster.named(status::of_malformed(zero_copy::filled(answer)))))
+        .layer(MapResponseLayer::new(move |answer| {
+            of_cluster.named(status::of_malformed(zero_copy::filled(with_shared_body(answer))))
+        }))
         .layer(MapRequestLayer::new(move |request| uploads.watched(Caller::attach_caller(request))))
         .layer(layer_fn(move |service| Admission { service, overload: overload.clone() }))
         .layer(layer_fn(move |service| Authorization::new(service, Arc::clone(&permitted))))
@@ -208,6 +227,7 @@ pub async fn serve(
         .add_service(cluster.only(tables))
         .add_service(cluster.only(query))
         .add_service(cluster.only(watch))
+        .add_service(cluster.only(live))
         .add_service(cluster.only(config))
         .add_service(cluster.only(settings))
         .add_service(cluster.only(sessions))

@@ -99,7 +99,10 @@ pub(crate) fn from_query(error: query::Error) -> Status {
 pub(crate) fn from_watch(error: watch::Error) -> Status {
     let code = match error {
         watch::Error::Query(error) => return from_query(error),
-        watch::Error::TooMany(_) | watch::Error::SlowClient(_) => Code::Unavailable,
+        watch::Error::TooMany(_)
+        | watch::Error::LiveLimit { .. }
+        | watch::Error::SlowClient(_)
+        | watch::Error::Overtaken => Code::Unavailable,
         watch::Error::SchemaChanged => Code::Aborted,
     };
     let status = error_number::attach(Status::new(code, error.to_string()), number_and_state_of_watch(&error).0.into());

@@ -2,27 +2,26 @@
 
 use std::sync::Arc;
 
+use futures::StreamExt;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
-use unum_proto::model::{Diagnostic, Principal};
+use unum_proto::model::Diagnostic;
 use unum_proto::wire::{self, WatchReply};
 
 use super::arrow_stream::{ArrowStream, EncodedSchemas};
-use super::authorization::requester;
+use super::live_encoding::ARROW;
+use super::live_query::{LiveQueryApi, Opening};
 use super::query::PIECE_BYTES;
-use super::replies::{Outbox, Replies, replies};
-use super::request;
-use super::service::service;
+use super::replies::{Outbox, replies};
+use super::service::{ResponseStream, service};
 use super::status::{from_invalid, from_watch};
-use crate::frontend::credentials::Claim;
-use crate::service::auth::login::LogInService;
 use crate::service::query::QueryService;
-use crate::service::watch::{self, Batch, Interval, ResumeToken, Watch};
+use crate::service::watch::{self, Batch, Interval, Watch};
 
 #[derive(Debug, Clone)]
 pub(super) struct WatchApi {
     pub(super) queries: Arc<QueryService>,
-    pub(super) log_ins: LogInService,
+    pub(super) live: LiveQueryApi,
     pub(super) schemas: Arc<EncodedSchemas>,
     /// Ends the streams at shutdown.
     pub(super) stop: CancellationToken,
@@ -30,26 +29,23 @@ pub(super) struct WatchApi {
 
 service! {
     impl wire::query_watch_server::QueryWatch => WatchApi;
-    type WatchStream = Replies<WatchReply>;
-    fn watch(wire::WatchRequest) -> Replies<WatchReply>;
+    type WatchStream = ResponseStream<WatchReply>;
+    fn watch(wire::WatchRequest) -> ResponseStream<WatchReply>;
 }
 
 impl WatchApi {
-    async fn watch(&self, request: Request<wire::WatchRequest>) -> Result<Response<Replies<WatchReply>>, Status> {
-        let requester = requester(&request)?;
-        let claim = Claim::of(request.metadata().get("authorization").map(|header| header.as_bytes()));
-        let session_token = match (&requester.who, claim) {
-            (Principal::LoggedIn { .. }, Ok(Claim::Token(token))) => Some(token),
-            _ => None,
-        };
-        let wire::WatchRequest { query, interval_ms, resume_token } = request.into_inner();
-        let query = query.ok_or_else(|| Status::invalid_argument("the request has no query; set it"))?;
-        let resume = (!resume_token.is_empty()).then(|| resume_token.parse::<ResumeToken>());
-        let request = watch::Request {
-            query: request::query(query, &requester)?,
-            interval: Interval::from_ms((interval_ms != 0).then_some(interval_ms)).map_err(from_invalid)?,
-            resume: resume.transpose().map_err(from_invalid)?,
-        };
+    async fn watch(
+        &self,
+        mut request: Request<wire::WatchRequest>,
+    ) -> Result<Response<ResponseStream<WatchReply>>, Status> {
+        let wire::WatchRequest { query, interval_ms, resume_token, on_change } = std::mem::take(request.get_mut());
+        let opening = Opening::of(&request, query, &resume_token)?;
+        if on_change {
+            return self.live.respond(opening, &ARROW).await;
+        }
+        let Opening { query, requester, resume, session_token } = opening;
+        let interval = Interval::from_ms((interval_ms != 0).then_some(interval_ms)).map_err(from_invalid)?;
+        let request = watch::Request { query, interval, resume };
         let opened = Watch::open(Arc::clone(&self.queries), request, requester, self.stop.clone()).await;
         let (watch, api, (outbox, replies)) = (opened.map_err(from_watch)?, self.clone(), replies());
         tokio::spawn(async move {
@@ -59,7 +55,7 @@ impl WatchApi {
             };
             outbox.ended(sent);
         });
-        Ok(Response::new(replies))
+        Ok(Response::new(replies.boxed()))
     }
 }
 
@@ -73,10 +69,8 @@ impl WatchApi {
     ) -> Result<(), Status> {
         loop {
             let batch = watch.next().await.map_err(from_watch)?;
-            // Recheck the token for each batch. Certificates need no check here: revocation or expiry closes the
-            // connection.
             if let Some(token) = session_token {
-                self.log_ins.verify_token(token).map_err(Status::unauthenticated)?;
+                self.live.log_ins.verify_token(token).map_err(Status::unauthenticated)?;
             }
             watch.deliver(self.send(batch, &watch.diagnostics, outbox)).await.map_err(from_watch)??;
         }
@@ -84,12 +78,8 @@ impl WatchApi {
 
     async fn send(&self, batch: Batch, diagnostics: &[Diagnostic], outbox: &Outbox<WatchReply>) -> Result<(), Status> {
         let Batch { header, footer, is_snapshot, rows, token, next_within } = batch;
-        let mut encoded = Vec::new();
-        if is_snapshot || !rows.counts().is_empty() {
-            let mut stream = ArrowStream::begin(rows.rows().schema_ref(), &self.schemas, &mut encoded)?;
-            stream.write(rows.rows(), &mut encoded)?;
-            stream.end(&mut encoded);
-        }
+        let has_rows = is_snapshot || !rows.counts().is_empty();
+        let encoded = if has_rows { ArrowStream::of_batch(rows.rows(), &self.schemas)? } else { Vec::new() };
         let batch = wire::WatchBatch {
             header: Some(header.into()),
             footer: Some(wire::QueryFooter::new(footer, diagnostics.to_vec())),

@@ -9,7 +9,9 @@ mod auth;
 mod bodies;
 mod cluster;
 mod cookie;
+mod events;
 mod fields;
+mod follow;
 mod json_fields;
 mod origin;
 mod over_limit;
@@ -63,6 +65,7 @@ use super::wrong_protocol::{self, Opening, Protocol};
 use crate::service::cluster::init::InitialMember;
 use crate::service::ingest::ShedPushes;
 use crate::service::ingest::upload::UploadService;
+use crate::service::watch::live::LiveQueries;
 
 /// The time allowed for a request's headers, including the idle time before them.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,11 +74,12 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// holds only the longest URL that hyper accepts, and 16 KiB of other headers.
 const SMALL_BUFFER_BYTES: usize = 80 * 1024;
 
-/// What the routes that publish need.
+/// What the routes that publish and follow need.
 #[derive(Debug)]
 pub(crate) struct Publishers {
     pub uploads: UploadService,
     pub publishing: Publishing,
+    pub live: LiveQueries,
     /// The gRPC port's connection slots, which a fleet borrows.
     pub client_slots: SharedSlots,
     pub shed: ShedPushes,
@@ -101,7 +105,8 @@ enum Room {
     OverLimit(Cause),
 }
 
-/// Serves the HTTP port until `stop`, then completes the requests in progress. Omits the routes that publish.
+/// Serves the HTTP port until `stop`, then completes the requests in progress. Omits the routes that publish
+/// and follow.
 pub async fn serve(
     listener: Listener,
     services: (Probes, QueryApi),
@@ -122,10 +127,16 @@ pub(crate) async fn serve_with_publishers(
 ) {
     let (client_slots, shed) =
         publishers.as_ref().map(|all| (all.client_slots.clone(), all.shed.clone())).unwrap_or_default();
-    let publishers = publishers.map(|Publishers { uploads, publishing, client_slots, shed }| {
+    let publishers = publishers.map(|Publishers { uploads, publishing, live, client_slots, shed }| {
         let pool = Arc::new(Pool::new(shed));
         let uploads = push::routes(queries.clone(), uploads, Arc::clone(&pool));
-        uploads.merge(publisher::routes(queries.clone(), publishing, pool, client_slots, stop.clone()))
+        uploads.merge(follow::routes(queries.clone(), live, client_slots.clone())).merge(publisher::routes(
+            queries.clone(),
+            publishing,
+            pool,
+            client_slots,
+            stop.clone(),
+        ))
     });
     let api = query::routes(queries.clone())
         .merge(report::routes(queries.clone()))

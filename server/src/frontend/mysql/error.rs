@@ -181,9 +181,9 @@ pub(crate) fn number_and_state(error: &query::Error) -> (u16, &'static [u8; 5]) 
 pub(crate) fn number_and_state_of_watch(error: &watch::Error) -> (u16, &'static [u8; 5]) {
     match error {
         watch::Error::Query(error) => number_and_state(error),
-        watch::Error::TooMany(_) => TOO_MANY,
+        watch::Error::TooMany(_) | watch::Error::LiveLimit { .. } => TOO_MANY,
         watch::Error::SchemaChanged => (1412, GENERAL),
-        watch::Error::SlowClient(_) => (1161, CONNECTION),
+        watch::Error::SlowClient(_) | watch::Error::Overtaken => (1161, CONNECTION),
     }
 }
 

@@ -142,7 +142,7 @@ impl Queue {
         let enough = linger.as_ref().map_or(0, |linger| linger.enough(first.since));
         // A lease's first push may be the only one of a script, which waits for it.
         let mut wait_limit = |Waiting { push, since, .. }: &Waiting| {
-            let linger = linger.as_mut().filter(|_| push.push.sequence > 1)?;
+            let linger = linger.as_mut().filter(|_| push.push.sequence > 1 && !push.is_urgent)?;
             linger.record(&push.push.node.key, !push.deltas.is_empty(), *since)
         };
         let mut schemas = Vec::new();
@@ -255,7 +255,7 @@ fn push_bytes(push: &Push) -> usize {
 mod tests {
     use futures::FutureExt;
     use unum_catalog::{Command, StampedPush};
-    use unum_proto::model::{DataType, NodeDescription, NodeKey, PushOutcome, RetryReason};
+    use unum_proto::model::{DataType, NodeDescription, NodeKey, PushOutcome, RetryReason, SchemasSeen, SchemasSent};
 
     use super::*;
 
@@ -297,6 +297,27 @@ mod tests {
         let padded = |waiting: Waiting| StampedPush::new(builtin_tables::conformed(waiting.push.push));
         let pushes = queue.batch(None, &Gather::default()).await.unwrap().into_iter().map(padded).collect();
         Command::Pushes { received_at_us: 0, pushes }.encode().unwrap();
+    }
+
+    #[tokio::test]
+    async fn urgent_push_ends_the_wait_of_its_batch() {
+        for is_urgent in [false, true] {
+            let [(queue_sender, mut queue), _] = two(1.into(), &ShedPushes::default());
+            let mut linger = Linger::default();
+            let earlier = Instant::now() - Duration::from_secs(1);
+            for number in 0..100 {
+                linger.record(&push(number, 0).push.node.key, false, earlier);
+            }
+            let _tickets = [(0, false), (1, is_urgent)].map(|(number, is_urgent)| {
+                let mut sent = push(number, 0);
+                sent.push.sequence = 2;
+                sent.is_urgent = is_urgent;
+                queue_sender
+                    .enqueue(SchemasSeen::default().delta_push(SchemasSent::default().delta_push(&sent)).unwrap(), 0)
+            });
+            let batch = queue.batch(Some(&mut linger), &Gather::default()).now_or_never().flatten();
+            assert_eq!(batch.map(|batch| batch.len()), is_urgent.then_some(2));
+        }
     }
 
     #[tokio::test]

@@ -157,11 +157,7 @@ impl Replica {
         let newest = self.group.read_barrier(deadline).await?;
         match newest.revision >= revision {
             true => Ok(newest),
-            false => Err(Error::refused(format!(
-                "the client has seen revision {revision}, but the cluster's latest revision is {}: the \
-                 cluster was recreated or is a different cluster; reconnect",
-                newest.revision
-            ))),
+            false => Err(Error::unknown_revision(revision, newest.revision)),
         }
     }
 

@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
+use unum_catalog::State;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{Query, Value};
 use unum_raft::Group;
 use unum_raft::transport::Kill;
 use unum_sql::LookupEligibility;
 use unum_sql::running::{Running, scope};
+use unum_sql::tables::tracking::Trace;
 
 use super::error_code::{self, counted};
 use super::lifecycle::ResultMode;
-use super::lookup::{Answer, LookupAttempt};
+use super::lookup::{Answer, LookupAttempt, QueryStage};
 use super::replica::Replica;
 use super::result::{Described, EVENTS_AHEAD_MAX, EventSource, ResultStream};
 use super::task::QueryTask;
@@ -24,7 +26,7 @@ use crate::service::audit::AuditLog;
 use crate::service::auth::principal::Requester;
 use crate::service::history::HistoryService;
 use crate::service::mutation::replica_settings::LocalReplica;
-use crate::service::query_registry::{OpenConnection, OpenWatch, QueryRegistry, TooManyWatches};
+use crate::service::query_registry::{ListedFollower, OpenConnection, OpenWatch, QueryRegistry, TooManyWatches};
 
 /// How often snapshots are checked against their age limit.
 const SNAPSHOT_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -78,7 +80,7 @@ impl QueryService {
     /// Executes a query at its consistency level. A linearizable result includes every write acknowledged by any
     /// replica before the call.
     pub async fn execute(&self, query: Query, requester: Requester) -> Result<ResultStream, Error> {
-        let result = self.begin(query, requester, ResultMode::Rows).await;
+        let result = self.begin(query, requester, ResultMode::Rows, None).await;
         self.count(result.is_ok());
         result.map_err(counted)
     }
@@ -98,7 +100,25 @@ impl QueryService {
         query: Query,
         requester: Requester,
     ) -> Result<ResultStream, Error> {
-        let result = self.begin(query, requester, ResultMode::WatchedRows).await;
+        let result = self.begin(query, requester, ResultMode::WatchedRows, None).await;
+        self.count(result.is_ok());
+        result.map_err(counted)
+    }
+
+    /// Lists the follower of a live query in the process list.
+    pub(in crate::service) fn list_follower(&self, query: &Query, requester: &Requester) -> ListedFollower {
+        self.replica.log.list_follower(self.replica.request(query, requester))
+    }
+
+    /// Like [`QueryService::execute_watched`], but reads the given state and records what the result depends on.
+    pub(in crate::service) async fn execute_traced(
+        &self,
+        query: Query,
+        requester: Requester,
+        state: Arc<State>,
+        trace: &Trace,
+    ) -> Result<ResultStream, Error> {
+        let result = self.begin(query, requester, ResultMode::WatchedRows, Some((state, trace))).await;
         self.count(result.is_ok());
         result.map_err(counted)
     }
@@ -113,7 +133,7 @@ impl QueryService {
     }
 
     async fn columns(&self, query: Query, requester: Requester) -> Result<Described, Error> {
-        let (head, _) = self.begin(query, requester, ResultMode::Columns).await?.head().await?;
+        let (head, _) = self.begin(query, requester, ResultMode::Columns, None).await?.head().await?;
         Ok(Described { schema: head.schema, origins: head.origins })
     }
 
@@ -162,12 +182,28 @@ impl QueryService {
         replica.complete(&query, tracked, ResultMode::Rows, answer).map_err(counted)
     }
 
-    async fn begin(&self, query: Query, requester: Requester, result_mode: ResultMode) -> Result<ResultStream, Error> {
+    async fn begin(
+        &self,
+        query: Query,
+        requester: Requester,
+        result_mode: ResultMode,
+        traced: Option<(Arc<State>, &Trace)>,
+    ) -> Result<ResultStream, Error> {
         let replica = &self.replica;
         let (tracked, limit) = replica.admit(&query, &requester)?;
         let (handle, limit) = (Arc::clone(tracked.query()), Arc::new(limit));
-        let context = Running::new(handle.end.token().clone());
-        let known = match scope(context.clone(), replica.look_up((&query, &requester), &handle, &limit)).await {
+        let mut context = Running::new(handle.end.token().clone());
+        let attempt = match &traced {
+            // A lookup would bypass the trace.
+            Some((_, trace)) => {
+                trace.attach(&mut context);
+                let kept = replica.engine.kept(&query.sql, &query.parameters, &query.session);
+                let kept = kept.inspect(|prepared| handle.set_statement(prepared));
+                Ok(LookupAttempt::ToRun(kept.map_or(QueryStage::Nothing, QueryStage::Prepared)))
+            }
+            None => scope(context.clone(), replica.look_up((&query, &requester), &handle, &limit)).await,
+        };
+        let known = match attempt {
             Ok(LookupAttempt::ToRun(known)) => known,
             Ok(LookupAttempt::Answered(head, parts)) => {
                 let result = ResultStream::whole(head, parts, limit, context);
@@ -185,6 +221,7 @@ impl QueryService {
             handle,
             sender,
             running: context.clone(),
+            state: traced.map(|(state, _)| state),
         };
         let handle = Arc::clone(tracked.query());
         let running = task.start(tracked, known, &self.threads);
@@ -235,18 +272,30 @@ mod tests {
     use super::*;
     use crate::service::query_registry::Options;
 
+    impl QueryService {
+        /// A service on a cluster of one, and its history directory.
+        pub(crate) async fn for_test() -> (Arc<Self>, tempfile::TempDir) {
+            let threads = Threads::new().unwrap();
+            let options = Options { queries_max: 9, memory_bytes_max: 1 << 28, slow_threshold: Duration::ZERO };
+            let logs = (QueryRegistry::new(1.into(), Tunable::new(options)), AuditLog::new(None));
+            let limits = unum_sql::Limits { memory_bytes: 1 << 28, rows: 1000, bytes: 1 << 28 };
+            let own = LocalReplica {
+                node: NodeKey::of_replica(1.into()),
+                would_take: |_, _| Ok(()),
+                go_together: |_, _| Ok(()),
+            };
+            let (group, dir) = (group_of_one().await, tempfile::tempdir().unwrap());
+            let disk = unum_common::disk::DiskSpace::new(dir.path(), Tunable::new(0));
+            let history = HistoryService::open(group.clone(), dir.path(), None, Tunable::new(0), disk).await.unwrap();
+            let service = QueryService::new(group, own, Tunable::new(limits), logs, threads, history);
+            (service, dir)
+        }
+    }
+
     #[tokio::test]
     async fn query_interrupted_by_shutdown_reports_the_shutdown() {
-        let threads = Threads::new().unwrap();
-        let options = Options { queries_max: 9, memory_bytes_max: 1 << 20, slow_threshold: Duration::ZERO };
-        let logs = (QueryRegistry::new(1.into(), Tunable::new(options)), AuditLog::new(None));
-        let limits = unum_sql::Limits { memory_bytes: 1 << 20, rows: 10, bytes: 1 << 20 };
-        let own =
-            LocalReplica { node: NodeKey::of_replica(1.into()), would_take: |_, _| Ok(()), go_together: |_, _| Ok(()) };
-        let (group, dir) = (group_of_one().await, tempfile::tempdir().unwrap());
-        let disk = unum_common::disk::DiskSpace::new(dir.path(), Tunable::new(0));
-        let history = HistoryService::open(group.clone(), dir.path(), None, Tunable::new(0), disk).await.unwrap();
-        let service = QueryService::new(group, own, Tunable::new(limits), logs, threads.clone(), history);
+        let (service, _dir) = QueryService::for_test().await;
+        let threads = &service.threads;
         let mut query = Query::new("SELECT sleep(60)".to_owned(), 60_000).unwrap();
         query.consistency = Consistency::Stale;
         let requester = Requester { who: Principal::Anybody, host: "h".to_owned(), connection: None };

@@ -44,6 +44,8 @@ pub(super) struct QueryTask {
     pub(super) sender: mpsc::Sender<Result<Event, Error>>,
     /// The context available to SQL functions.
     pub(super) running: unum_sql::running::Running,
+    /// The state to read, if the caller has chosen it.
+    pub(super) state: Option<Arc<State>>,
 }
 
 impl QueryTask {
@@ -170,6 +172,9 @@ impl QueryTask {
 
     /// The state to read. Only queries count against the limit of waiting statements.
     pub(super) async fn state_for(&self, is_query: bool) -> Result<Arc<State>, Error> {
+        if let Some(state) = &self.state {
+            return Ok(Arc::clone(state));
+        }
         let Self { replica, query, handle, limit, .. } = self;
         match is_query {
             true => replica.wait_for_state(query, handle, limit).await,

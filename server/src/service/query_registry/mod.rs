@@ -6,6 +6,7 @@
 mod admission;
 mod connections;
 mod end;
+mod followers;
 mod handle;
 pub mod processlist;
 mod registry;
@@ -17,6 +18,7 @@ mod watches;
 pub use self::admission::{AdmissionError, HELD_MAX};
 pub use self::connections::OpenConnection;
 pub use self::end::{End, EndSignal};
+pub(crate) use self::followers::ListedFollower;
 pub use self::handle::{QueryHandle, Request, SENDS_ROWS};
 pub use self::registry::{HistoryMark, Options, QueryRegistry, Tracked};
 pub use self::snapshots::{SnapshotError, Snapshots};

@@ -20,6 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::admission::{AdmissionError, HELD_MAX, Statements};
 use super::connections::{Connections, OpenConnection};
 use super::end::End;
+use super::followers::{Followers, ListedFollower};
 use super::handle::{Ended, QueryHandle, Request, SENDS_ROWS};
 use super::processlist::ProcessRow;
 use super::slow_query::SlowQueries;
@@ -59,6 +60,7 @@ struct Inner {
     statements: Mutex<Statements>,
     connections: Connections,
     watches: Watches,
+    followers: Followers,
     memory: Arc<SharedMemory>,
     slow: Mutex<SlowQueries>,
     summaries: Mutex<Summaries>,
@@ -83,6 +85,7 @@ impl QueryRegistry {
             statements: Mutex::default(),
             connections: Connections::default(),
             watches: Watches::default(),
+            followers: Followers::default(),
             memory,
             slow: Mutex::default(),
             summaries: Mutex::default(),
@@ -128,9 +131,18 @@ impl QueryRegistry {
     /// # Errors
     /// When the replica or the user has too many.
     pub fn open_watch(&self, request: Request) -> Result<OpenWatch, TooManyWatches> {
-        let Inner { replica, first, count, watches, memory, .. } = self.0.as_ref();
+        self.0.watches.open(self.0.replica, self.watch_handle(request))
+    }
+
+    /// Lists the follower of a live query until the returned registration is dropped.
+    pub(crate) fn list_follower(&self, request: Request) -> ListedFollower {
+        self.0.followers.add(self.watch_handle(request))
+    }
+
+    fn watch_handle(&self, request: Request) -> QueryHandle {
+        let Inner { replica, first, count, memory, .. } = self.0.as_ref();
         let id = QueryId::new(*replica, first.wrapping_add(count.fetch_add(1, Ordering::Relaxed)));
-        watches.open(*replica, QueryHandle::new(id, request, true, Arc::clone(memory)))
+        QueryHandle::new(id, request, true, Arc::clone(memory))
     }
 
     /// Whether a query may wait for the state that it reads.
@@ -190,7 +202,7 @@ impl QueryRegistry {
         let is_connected = self.0.connections.kill(id, only_of, connection);
         let query = self.0.statements.lock().all.get(&id).cloned();
         let mut is_killed = is_connected;
-        for query in self.0.watches.get(id).into_iter().chain(query) {
+        for query in self.0.watches.get(id).into_iter().chain(self.0.followers.get(id)).chain(query) {
             if only_of.is_none_or(|user| query.request.user == user) {
                 query.end.set(End::Killed);
                 query.set_stage("ending");
@@ -214,10 +226,10 @@ impl QueryRegistry {
         }
     }
 
-    /// The [`processlist`] rows for running queries and idle connections.
+    /// The [`processlist`] rows for running queries, followers and idle connections.
     pub fn running(&self) -> Vec<Row> {
         let mut idle: BTreeMap<QueryId, _> = self.0.connections.logged_in().into_iter().collect();
-        let running = self.queries();
+        let running = self.queries(self.0.followers.all());
         running.iter().for_each(|(_, query)| drop(idle.remove(&query.id)));
         let idle = idle.iter().map(|(id, guest)| ProcessRow::idle(*id, guest));
         let running = running
@@ -228,10 +240,10 @@ impl QueryRegistry {
 
     /// The running queries and open watches in ID order, each with its process list command. A watch's entry replaces
     /// that of the query it is currently running.
-    fn queries(&self) -> Vec<(&'static str, Arc<QueryHandle>)> {
+    fn queries(&self, followers: Vec<Arc<QueryHandle>>) -> Vec<(&'static str, Arc<QueryHandle>)> {
         let mut listed: BTreeMap<_, _> =
             self.0.statements.lock().all.iter().map(|(id, query)| (*id, ("Query", Arc::clone(query)))).collect();
-        listed.extend(self.0.watches.all().into_iter().map(|watch| (watch.id, ("Watch", watch))));
+        listed.extend(self.0.watches.all().into_iter().chain(followers).map(|watch| (watch.id, ("Watch", watch))));
         listed.into_values().collect()
     }
 
@@ -250,7 +262,7 @@ impl QueryRegistry {
 
     /// The queries that run, as a table that fits into one push.
     pub fn running_table(&self) -> Result<TableSnapshot, Invalid> {
-        let running = self.queries();
+        let running = self.queries(Vec::new());
         let redact = self.0.redacts.load(Ordering::Relaxed);
         let info_bytes_max = processlist::pushed_info_bytes(running.len());
         let rows = running

@@ -40,7 +40,7 @@ pub(super) struct Watches(Arc<Mutex<BTreeMap<QueryId, Entry>>>);
 
 /// The key for the per-user watch limit: the user name or, without authentication, the address, because the client can
 /// then claim any name.
-fn owner(handle: &QueryHandle) -> &str {
+pub(super) fn owner(handle: &QueryHandle) -> &str {
     handle.request.who.user().map_or_else(|| handle.address(), |user| user.as_str())
 }
 

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use unum_proto::model::Invalid;
+use unum_proto::model::{Invalid, ReplicaId};
 
 use crate::service::query;
 use crate::service::query_registry::TooManyWatches;
 
 /// Why a watch did not start, or ended.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The request was rejected, a run failed, or the watch was killed.
@@ -23,6 +23,19 @@ pub enum Error {
     /// The client did not take a batch in time. It can resume.
     #[error("the client did not read the watch for {} s; resume it", .0.as_secs())]
     SlowClient(Duration),
+    /// A limit on live queries was reached. Another replica may accept the follower.
+    #[error(
+        "replica {replica} has reached its limit of {limit}; follow fewer or smaller queries, or use another replica"
+    )]
+    LiveLimit {
+        /// The refusing replica.
+        replica: ReplicaId,
+        /// The limit and its unit.
+        limit: String,
+    },
+    /// A replaced result was dropped before the client had read all of it. The client can resume.
+    #[error("the client read the result too slowly, and a newer one has replaced it; resume the live query")]
+    Overtaken,
 }
 
 impl From<unum_sql::Error> for Error {

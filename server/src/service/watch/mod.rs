@@ -5,8 +5,11 @@
 //! Each run passes the read barrier and then goes through [`QueryService`] like any query, so privileges, limits and the
 //! query log need no second implementation. Only the last result is kept between runs, never a `State`. The front end
 //! asks for the next batch after the client has taken the previous one, so a slow client gets coarser batches.
+//!
+//! The watches of `live` share their runs instead, and run on change.
 
 mod error;
+pub(crate) mod live;
 mod pacing;
 mod result;
 mod token;
@@ -16,7 +19,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use unum_proto::model::{Consistency, Diagnostic, Invalid, Query, ResultFooter, ResultHeader};
+use unum_proto::model::{Consistency, Diagnostic, Query, ResultFooter, ResultHeader};
 use unum_sdk::multiset::Multiset;
 use unum_sql::watch::{HeldMemory, select_digest};
 
@@ -94,12 +97,7 @@ impl Watch {
     ) -> Result<Self, Error> {
         let Request { query, resume, .. } = &mut request;
         if let Some(token) = resume {
-            let cluster = queries.group().cluster_id();
-            if token.cluster != cluster {
-                let why = format!("the resume token is from cluster {}, but this is cluster {cluster}", token.cluster);
-                return Err(Invalid::new(why, "start a new watch").into());
-            }
-            query.min_revision = query.min_revision.max(token.revision);
+            token.apply_to(query, queries.group().cluster_id())?;
         }
         // `pass_barrier` sets the minimum revision of each run, which makes the local read linearizable.
         query.consistency = Consistency::Stale;

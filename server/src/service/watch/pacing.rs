@@ -9,8 +9,8 @@ const INTERVAL_MS_MIN: u32 = 100;
 /// The maximum watch interval. Proxies close streams that are idle for longer.
 const INTERVAL_MS_MAX: u32 = 60_000;
 
-/// The threads that all watches may keep busy: a quarter of the two that run short queries.
-const THREADS_MAX: f64 = 0.5;
+/// The threads that the watches of each kind may keep busy: a quarter of the two that run short queries.
+pub(super) const THREADS_MAX: f64 = 0.5;
 
 /// A validated interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,8 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use arrow::array::RecordBatch;
 use arrow::error::ArrowError;
-use unum_proto::model::{ClusterId, Invalid};
+use arrow::row::Rows;
+use unum_proto::model::{ClusterId, Invalid, Query};
 use unum_sdk::multiset::Multiset;
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -16,14 +18,38 @@ pub struct ResumeToken {
     pub(super) hash: u128,
 }
 
+impl ResumeToken {
+    /// Keeps a resumed query from reading an earlier revision. Fails for a token of another cluster.
+    pub(super) fn apply_to(&self, query: &mut Query, cluster: ClusterId) -> Result<(), Invalid> {
+        if self.cluster != cluster {
+            let why = format!("the resume token is from cluster {}, but this is cluster {cluster}", self.cluster);
+            return Err(Invalid::new(why, "start a new watch"));
+        }
+        query.min_revision = query.min_revision.max(self.revision);
+        Ok(())
+    }
+}
+
+fn hash_columns(rows: &RecordBatch) -> Xxh3Default {
+    let mut hasher = Xxh3Default::new();
+    for field in rows.schema_ref().fields() {
+        hasher.update(format!("{:?} {:?},", field.name(), field.data_type()).as_bytes());
+    }
+    hasher
+}
+
+/// Like [`hash`], but the order of the rows counts.
+pub(super) fn hash_in_order(rows: &RecordBatch, keys: &Rows) -> u128 {
+    let mut hasher = hash_columns(rows);
+    keys.iter().for_each(|key| hasher.update(key.data()));
+    hasher.digest128()
+}
+
 /// Hashes a result's columns and rows, regardless of row order.
 ///
 /// The hash may differ between versions, which only costs a snapshot.
 pub(super) fn hash(result: &Multiset) -> Result<u128, ArrowError> {
-    let mut hasher = Xxh3Default::new();
-    for field in result.rows().schema_ref().fields() {
-        hasher.update(format!("{:?} {:?},", field.name(), field.data_type()).as_bytes());
-    }
+    let mut hasher = hash_columns(result.rows());
     let keys = result.keys()?;
     let mut rows: Vec<_> = keys.iter().zip(result.counts()).collect();
     rows.sort_unstable();
@@ -61,7 +87,7 @@ impl FromStr for ResumeToken {
 mod tests {
     use std::sync::Arc;
 
-    use arrow::array::{ArrayRef, RecordBatch, StringArray};
+    use arrow::array::{ArrayRef, StringArray};
     use rand::rngs::SmallRng;
     use rand::{Rng, SeedableRng};
 

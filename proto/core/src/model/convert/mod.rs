@@ -8,7 +8,6 @@ mod delta;
 mod instance;
 mod kill;
 pub(super) mod parts;
-#[cfg(feature = "full")]
 mod query;
 #[cfg(feature = "full")]
 mod stored;

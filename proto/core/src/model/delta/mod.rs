@@ -73,11 +73,13 @@ pub struct DeltaPush {
     pub push: Push,
     /// The tables that are sent as deltas.
     pub deltas: Vec<TableDelta>,
+    /// Whether a program waits for the push, which therefore does not wait for a batch to fill.
+    pub is_urgent: bool,
 }
 
 impl From<Push> for DeltaPush {
     fn from(push: Push) -> Self {
-        Self { push, deltas: Vec::new() }
+        Self { push, deltas: Vec::new(), is_urgent: false }
     }
 }
 
@@ -88,7 +90,7 @@ impl DeltaPush {
     /// Those of [`Push::check_deltas`].
     pub fn new(push: Push, deltas: Vec<TableDelta>) -> Result<Self, Invalid> {
         push.check_deltas(&deltas)?;
-        Ok(Self { push, deltas })
+        Ok(Self { push, deltas, is_urgent: false })
     }
 }
 

@@ -33,6 +33,9 @@ use crate::frontend::connections::SharedSlots;
 use crate::frontend::overload::{self, Overload};
 use crate::frontend::publishing::Publishing;
 
+/// `Push.urgent`. It is a header, because earlier releases reject unknown fields.
+const URGENT: &str = "unum-urgent";
+
 #[derive(Debug)]
 struct PublisherApi {
     api: QueryApi,
@@ -125,6 +128,7 @@ async fn publish(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, Problem> {
+    let is_urgent = request.headers().get(URGENT).is_some_and(|value| value == "1");
     let Call { who, body } = api.receive_write("push", &caller, request).await?;
     let reservation = api.pool.reserve_for_json(body.len()).await?;
     let (decoded, mut reservation) = if body.len() <= FREE_BYTES {
@@ -133,7 +137,10 @@ async fn publish(
         // The task owns the reservation, because parsing continues if the client disconnects.
         blocking(move || (decode_push(&body), reservation)).await?
     };
-    let (sequence, push) = decoded?;
+    let (sequence, mut push) = decoded?;
+    if let Ok(push) = &mut push {
+        push.is_urgent = is_urgent;
+    }
     reservation.shrink_to(push.as_ref().map_or(0, value_count) * size_of::<Value>());
     let reply = api.publishing.publish(&who, &caller.host(), sequence, push).await?;
     let mut response = respond(&replies::push(&reply));

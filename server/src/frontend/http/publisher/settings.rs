@@ -23,8 +23,8 @@ use unum_raft::ProposeError;
 use super::{PublisherApi, parse, requests, respond};
 use crate::frontend::connections::SlotHandle;
 use crate::frontend::http::auth::Caller;
+use crate::frontend::http::events::ACCEL_BUFFERING;
 use crate::frontend::http::problem::Problem;
-use crate::frontend::http::watch::ACCEL_BUFFERING;
 use crate::frontend::mysql::error::{Failure, TOO_MANY};
 
 /// An idle stream sends an empty line this often, so that both ends and any proxy can tell that it is alive.

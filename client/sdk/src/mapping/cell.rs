@@ -2,37 +2,41 @@
 
 use std::time::Duration;
 
-use arrow::array::AsArray;
-use arrow::datatypes::{self as types, DataType as ArrowType, TimeUnit};
 use serde::de::value::{Error as DecodeError, SeqDeserializer, StrDeserializer};
 use serde::de::{Error as _, Visitor};
 use serde::{Deserialize as _, Deserializer, forward_to_deserialize_any};
 use unum_proto::model::ValueRef;
 
-use super::{Found, FromValue};
+use super::text;
 
-pub(super) struct Cell<'a>(pub(super) Found<'a>);
+/// A value of a result. One of a type that the catalog lacks has its text, unless it cannot be formatted.
+#[cfg_attr(not(feature = "full"), allow(dead_code, reason = "only Arrow results have every type"))]
+pub(crate) enum Datum<'a> {
+    Plain(ValueRef<'a>),
+    Number(Option<String>),
+    Timestamp { text: Option<String>, nanos: i128 },
+    Other(Option<String>),
+}
+
+impl Datum<'_> {
+    pub(super) fn shown(&self) -> Option<String> {
+        match self {
+            Self::Plain(value) => text::shown(*value),
+            Self::Number(text) | Self::Timestamp { text, .. } | Self::Other(text) => text.clone(),
+        }
+    }
+}
+
+pub(super) struct Cell<'a>(pub(super) &'a Datum<'a>);
 
 impl Cell<'_> {
     /// The time since the Unix epoch, if this is a timestamp that is not earlier.
     fn since_epoch(&self) -> Option<Duration> {
-        let (count, nanos_each) = match self.0 {
-            Found::Plain(ValueRef::Timestamp(micros)) => (micros, 1_000),
-            Found::Plain(_) => return None,
-            Found::Other(array, index) => match array.data_type() {
-                ArrowType::Timestamp(TimeUnit::Second, _) => {
-                    (array.as_primitive::<types::TimestampSecondType>().value(index), 1_000_000_000)
-                }
-                ArrowType::Timestamp(TimeUnit::Millisecond, _) => {
-                    (array.as_primitive::<types::TimestampMillisecondType>().value(index), 1_000_000)
-                }
-                ArrowType::Timestamp(TimeUnit::Nanosecond, _) => {
-                    (array.as_primitive::<types::TimestampNanosecondType>().value(index), 1)
-                }
-                _ => return None,
-            },
-        };
-        Duration::from_nanos(u64::try_from(count).ok()?).checked_mul(nanos_each)
+        match *self.0 {
+            Datum::Plain(ValueRef::Timestamp(micros)) => micros.try_into().ok().map(Duration::from_micros),
+            Datum::Timestamp { nanos, .. } => nanos.try_into().ok().map(Duration::from_nanos_u128),
+            _ => None,
+        }
     }
 
     fn text(&self) -> Result<String, DecodeError> {
@@ -55,24 +59,25 @@ impl<'de> Deserializer<'de> for Cell<'_> {
     type Error = DecodeError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0 {
-            Found::Plain(ValueRef::Null) => {
+        match *self.0 {
+            Datum::Plain(ValueRef::Null) => {
                 visitor.visit_unit::<DecodeError>().map_err(|_| DecodeError::custom("it is NULL; use an Option"))
             }
-            Found::Plain(ValueRef::Bool(value)) => visitor.visit_bool(value),
-            Found::Plain(ValueRef::Int64(value)) => visitor.visit_i64(value),
-            Found::Plain(ValueRef::UInt64(value)) => visitor.visit_u64(value),
-            Found::Plain(ValueRef::Float64(value)) => visitor.visit_f64(value),
-            Found::Plain(ValueRef::Bytes(value)) => visitor.visit_bytes(value),
-            Found::Other(array, _) if array.data_type().is_numeric() => visit_number(&self.text()?, visitor),
+            Datum::Plain(ValueRef::Bool(value)) => visitor.visit_bool(value),
+            Datum::Plain(ValueRef::Int64(value)) => visitor.visit_i64(value),
+            Datum::Plain(ValueRef::UInt64(value)) => visitor.visit_u64(value),
+            Datum::Plain(ValueRef::Float64(value)) => visitor.visit_f64(value),
+            Datum::Plain(ValueRef::Bytes(value)) => visitor.visit_bytes(value),
+            Datum::Number(_) => visit_number(&self.text()?, visitor),
             _ => visitor.visit_string(self.text()?),
         }
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match bool::from_value(self.0) {
-            Some(value) => visitor.visit_bool(value),
-            None => self.deserialize_any(visitor),
+        match *self.0 {
+            // Boolean expressions yield integers, as in MySQL.
+            Datum::Plain(ValueRef::Int64(value)) => visitor.visit_bool(value != 0),
+            _ => self.deserialize_any(visitor),
         }
     }
 
@@ -88,7 +93,7 @@ impl<'de> Deserializer<'de> for Cell<'_> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        if matches!(self.0, Found::Plain(ValueRef::Null)) { visitor.visit_none() } else { visitor.visit_some(self) }
+        if matches!(self.0, Datum::Plain(ValueRef::Null)) { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, DecodeError> {
@@ -96,8 +101,8 @@ impl<'de> Deserializer<'de> for Cell<'_> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.0 {
-            Found::Plain(ValueRef::Bytes(bytes)) => {
+        match *self.0 {
+            Datum::Plain(ValueRef::Bytes(bytes)) => {
                 visitor.visit_seq(SeqDeserializer::<_, DecodeError>::new(bytes.iter().copied()))
             }
             _ => self.deserialize_any(visitor),
@@ -115,7 +120,7 @@ impl<'de> Deserializer<'de> for Cell<'_> {
                 let seconds = f64::deserialize(self)?;
                 Duration::try_from_secs_f64(seconds).map_err(DecodeError::custom)?
             }
-            "SystemTime" if !matches!(self.0, Found::Plain(ValueRef::Null)) => {
+            "SystemTime" if !matches!(self.0, Datum::Plain(ValueRef::Null)) => {
                 self.since_epoch().ok_or_else(|| DecodeError::custom("it is not a timestamp since 1970"))?
             }
             _ => return self.deserialize_any(visitor),

@@ -1,0 +1,81 @@
+//! One stream of a live query from one replica.
+
+use std::time::Duration;
+
+use prost::Message;
+use tokio::time::timeout;
+use tonic::{Code, Streaming};
+use unum_proto::model::Query;
+use unum_proto::wire::live_query_client::LiveQueryClient;
+use unum_proto::wire::{FollowReply, FollowRequest};
+
+use super::Endpoint;
+use super::status::{is_unserved, late, to_attempt};
+use crate::Error;
+use crate::attempt::{Attempt, Time};
+
+/// The maximum size of a batch that the client accepts. A replica sends about half of this at most.
+const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+#[derive(Debug)]
+pub(crate) struct LiveStream {
+    pub(crate) endpoint: Endpoint,
+    replies: Streaming<FollowReply>,
+    silence_max: Duration,
+}
+
+impl LiveStream {
+    /// Returns when the replica has passed a read barrier.
+    pub(crate) async fn open(
+        endpoint: Endpoint,
+        query: &Query,
+        resume_token: &str,
+        time: Time,
+    ) -> Result<Self, Attempt> {
+        let request = FollowRequest { query: Some(query.into()), resume_token: resume_token.to_owned() };
+        let mut client = LiveQueryClient::new(endpoint.channel.clone()).max_decoding_message_size(BATCH_BYTES_MAX);
+        match timeout(time.share, client.follow(request)).await {
+            Ok(Ok(replies)) => Ok(Self { endpoint, replies: replies.into_inner(), silence_max: time.rest }),
+            Ok(Err(status)) if is_unserved(&status, "LiveQuery") => Err(Attempt::Unsupported(format!(
+                "{} does not serve live queries to this client; use a replica with version 0.5.0 or later, and a \
+                 user's credentials instead of a node's certificate",
+                endpoint.addr
+            ))),
+            Ok(Err(status)) => Err(to_attempt(&endpoint, &status)),
+            Err(_) => Err(late(&endpoint, time.share)),
+        }
+    }
+
+    /// Returns the replies of the next batch, merged. The stream must be discarded if the call is cancelled.
+    pub(crate) async fn next(&mut self) -> Result<FollowReply, Attempt> {
+        let addr = &self.endpoint.addr;
+        let mut merged = FollowReply::default();
+        let mut bytes = 0;
+        loop {
+            let reply = match timeout(self.silence_max, self.replies.message()).await {
+                Ok(Ok(Some(reply))) => reply,
+                Ok(Ok(None)) => return Err(Attempt::Retry(format!("{addr}: the live query was interrupted"))),
+                // The session token has expired. A new stream logs in again.
+                Ok(Err(status)) if status.code() == Code::Unauthenticated => {
+                    return Err(Attempt::Retry(format!("{addr}: {}", status.message())));
+                }
+                Ok(Err(status)) => return Err(to_attempt(&self.endpoint, &status)),
+                Err(_) => return Err(late(&self.endpoint, self.silence_max)),
+            };
+            bytes += reply.encoded_len();
+            if bytes > BATCH_BYTES_MAX {
+                return Err(Attempt::Final(Error::Protocol(format!(
+                    "{addr}: a batch exceeds {BATCH_BYTES_MAX} bytes"
+                ))));
+            }
+            merged.columns.extend(reply.columns);
+            merged.removed.extend(reply.removed);
+            merged.added.extend(reply.added);
+            merged.diagnostics.extend(reply.diagnostics);
+            if let Some(batch) = reply.batch {
+                self.silence_max = Duration::from_millis(batch.next_within_ms.into());
+                return Ok(FollowReply { batch: Some(batch), ..merged });
+            }
+        }
+    }
+}

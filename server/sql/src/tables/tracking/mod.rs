@@ -1,0 +1,135 @@
+//! Decides whether a query must run again: a [`Trace`] records what a run read, and [`Changes`] compares that part of
+//! two states.
+
+mod changes;
+mod rows;
+
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Scalar};
+use datafusion::physical_expr::expressions::Literal;
+use datafusion::physical_plan::ExecutionPlan;
+use parking_lot::Mutex;
+use unum_catalog::columnar;
+use unum_proto::model::TableName;
+
+pub use self::changes::{Changes, Effect};
+use super::predicate::equalities;
+use super::read_context::{ReadContext, Source};
+use super::scan::TableScan;
+use super::unum::nodes;
+use crate::plan::Plan;
+use crate::running::{self, Running};
+
+/// The callers who would get the same result, given equal privileges and session settings.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Audience {
+    #[default]
+    Everyone,
+    User,
+    Connection,
+}
+
+/// What a result depends on.
+#[derive(Debug, Default)]
+pub struct Inputs {
+    tables: Vec<(Tracked, Vec<Scan>)>,
+    /// Whether it also depends on something that [`Changes`] cannot see, such as the clock.
+    pub has_untracked: bool,
+    pub audience: Audience,
+}
+
+/// A table whose changes are tracked.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Tracked {
+    Nodes,
+    /// `collected_at` and `received_at` advance even while a node's rows are unchanged.
+    Pushed {
+        name: TableName,
+        reads_times: bool,
+    },
+}
+
+/// The part of a table that one scan reads. Columns are identified by position.
+#[derive(Debug)]
+struct Scan {
+    columns: Arc<[usize]>,
+    equalities: Vec<(usize, Scalar<ArrayRef>)>,
+}
+
+/// Collects the inputs of one statement. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Trace(Arc<Mutex<Inputs>>);
+
+impl Trace {
+    /// Traces the statement that runs in this context.
+    pub fn attach(&self, context: &mut Running) {
+        context.trace = Some(self.clone());
+    }
+
+    /// The inputs of the ended statement. If it failed, only the audience is valid.
+    pub fn take(&self) -> Inputs {
+        std::mem::take(&mut self.0.lock())
+    }
+}
+
+/// Records that the current statement's result depends on its caller.
+pub(crate) fn restrict_to(audience: Audience) {
+    if let Some(trace) = running::trace() {
+        trace.0.lock().restrict_to(audience);
+    }
+}
+
+/// Records the current statement's plan. `bound` has the values of its parameters.
+pub(crate) fn record(view: &ReadContext, plan: &Plan, bound: &Arc<dyn ExecutionPlan>) {
+    let Some(trace) = running::trace() else { return };
+    let mut inputs = trace.0.lock();
+    inputs.has_untracked |= plan.is_volatile;
+    for (schema, name) in &plan.tables {
+        let mut scans = Vec::new();
+        add_scans(bound, (schema, name), &mut scans);
+        match view.source(schema, name) {
+            Some(Source::Cluster(table)) => {
+                let is_read = |position| scans.iter().any(|scan| scan.columns.contains(&position));
+                let reads_times = columnar::times(&table.schema).any(is_read);
+                inputs.tables.push((Tracked::Pushed { name: table.schema.name.clone(), reads_times }, scans));
+                // The warnings about a collector's table also concern nodes that have no rows in it.
+                inputs.has_untracked |= view.collector_of(schema, name).is_some();
+            }
+            Some(Source::System(table)) if std::ptr::eq(table, &raw const nodes::TABLE) => {
+                inputs.tables.push((Tracked::Nodes, scans));
+            }
+            // The plan also lists the view's tables.
+            Some(Source::View(_)) => {}
+            Some(Source::Local(_)) => inputs.has_untracked = true,
+            // A system table may filter its rows by the user's name.
+            Some(Source::System(_) | Source::History(_)) | None => {
+                inputs.has_untracked = true;
+                inputs.restrict_to(Audience::User);
+            }
+        }
+    }
+}
+
+impl Inputs {
+    /// Narrows the audience.
+    pub fn restrict_to(&mut self, audience: Audience) {
+        self.audience = self.audience.max(audience);
+    }
+}
+
+/// Finds every scan of a table. Subqueries are among the children too, or their scans could not have been bound.
+fn add_scans(plan: &Arc<dyn ExecutionPlan>, table: (&str, &str), scans: &mut Vec<Scan>) {
+    if let Some(scan) = plan.downcast_ref::<TableScan>()
+        && (scan.name.schema, scan.name.table.as_str()) == table
+    {
+        // Omitting a condition only causes needless runs.
+        let equalities = equalities(scan.predicate.as_ref()).filter_map(|(column, value)| {
+            Some((scan.read[column.index()], value.downcast_ref::<Literal>()?.value().to_scalar().ok()?))
+        });
+        scans.push(Scan { columns: Arc::clone(&scan.read), equalities: equalities.collect() });
+    }
+    for child in plan.children() {
+        add_scans(child, table, scans);
+    }
+}
