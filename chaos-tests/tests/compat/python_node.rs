@@ -28,6 +28,17 @@ fn described(cluster: &Cluster) -> anyhow::Result<String> {
     Ok(serde_json::to_string(&replicas)?)
 }
 
+async fn run_with_stopped_replicas(file: &str) -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    for id in 1..=3 {
+        cluster.kill(id)?;
+    }
+    let single = Cluster::prepare(1, "")?;
+    let env = [("TEST_REPLICAS", described(&cluster)?), ("TEST_SINGLE", described(&single)?)];
+    let tests = format!("{TESTS}/{file}");
+    pytest(&cluster, &[tests.as_str()], &env)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "gate tier"]
 async fn publishes_tables_and_applies_settings() -> anyhow::Result<()> {
@@ -103,12 +114,23 @@ async fn each_gunicorn_worker_is_a_node() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn survives_killed_and_frozen_replicas() -> anyhow::Result<()> {
-    let mut cluster = Cluster::start(3).await?;
-    for id in 1..=3 {
-        cluster.kill(id)?;
-    }
-    let single = Cluster::prepare(1, "")?;
-    let env = [("TEST_REPLICAS", described(&cluster)?), ("TEST_SINGLE", described(&single)?)];
-    let tests = format!("{TESTS}/test_outages.py");
-    pytest(&cluster, &[tests.as_str()], &env)
+    run_with_stopped_replicas("test_outages.py").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn clients_outlive_certificates_and_timeouts() -> anyhow::Result<()> {
+    run_over_tls(&["test_long_lived.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn follows_a_query() -> anyhow::Result<()> {
+    run_over_tls(&["test_follow_protocol.py", "test_follow.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn followers_survive_outages_and_restores() -> anyhow::Result<()> {
+    run_with_stopped_replicas("test_follow_outages.py").await
 }

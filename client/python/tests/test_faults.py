@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from unum_client import Client, errors
-from unum_client._watch import Follower
+from unum_client._watch import WatchState
 
 
 @pytest.fixture
@@ -116,15 +116,15 @@ def test_stale_read_demands_the_last_revision(proxy):
 
 
 def test_watch_applies_only_complete_events_and_turns_snapshots_into_changes():
-    rng, follower, held = random.Random(1), Follower(), set()
+    rng, state, held = random.Random(1), WatchState(), set()
     for revision in range(500):
         rows = set(rng.sample(range(6), rng.randrange(6)))
         data = {"columns": [{"name": "n", "type": "BIGINT"}], "revision": revision, "warnings": []}
         data["changes"] = [{"diff": 1, "row": {"n": str(n)}} for n in rows]
         event = f"event: snapshot\ndata: {json.dumps(data)}\nid: {revision}\n\n".encode()
         with pytest.raises(errors.OperationalError):
-            next(follower.batches(event[: rng.randrange(len(event))].splitlines(keepends=True)))
-        changes = {row["n"]: count for count, row in next(follower.batches(event.splitlines(keepends=True))).changes}
+            next(state.batches(event[: rng.randrange(len(event))].splitlines(keepends=True)))
+        changes = {row["n"]: count for count, row in next(state.batches(event.splitlines(keepends=True))).changes}
         assert changes == dict.fromkeys(held - rows, -1) | dict.fromkeys(rows - held, 1)
         held = rows
 

@@ -14,6 +14,7 @@ const EXAMPLES: &[&str] = &[
     "client/examples/decode.rs",
     "client/python/examples/quick_start.py",
     "client/python/examples/decode.py",
+    "client/python/examples/follow.py",
     "client/python/examples/flask_service.py",
     "client/python/examples/gunicorn.conf.py",
     "client/python/examples/asgi_service.py",

@@ -1,11 +1,12 @@
 """A client of Unum clusters.
 
-`Node` publishes a program's tables and settings. `Client` queries, pushes and watches. `unum_client.dbapi` is the
-DB-API 2.0 interface.
+`Node` publishes a program's tables and settings. `Client` queries, pushes and watches. Both can follow a query.
+`unum_client.dbapi` is the DB-API 2.0 interface.
 """
 
 from ._client import Ack, Client, Result
 from ._diagnostic import Diagnostic
+from ._follow import Follower, LiveResult
 from ._node import Node, NodeStatus, Setting, SettingsOrigin
 from ._values import Column, Row
 from ._watch import Batch
@@ -31,7 +32,9 @@ __all__ = [
     "DatabaseError",
     "Diagnostic",
     "Error",
+    "Follower",
     "InterfaceError",
+    "LiveResult",
     "Node",
     "NodeStatus",
     "NotSupportedError",

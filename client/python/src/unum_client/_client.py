@@ -1,4 +1,4 @@
-"""The client: queries, pushes and watches."""
+"""The client: queries, pushes, watches and followers."""
 
 import inspect
 import logging
@@ -11,18 +11,21 @@ import warnings
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Self, TypeVar
+from typing import Any, Self, TypeVar, overload
 from urllib.parse import urlencode
 
 from ._attempts import Attempts
 from ._diagnostic import Diagnostic, decode_warnings
+from ._follow import Follower, Request
+from ._interrupt import Interrupt
 from ._literals import check_lists, inline
+from ._long_wait import has_wait, post_and_wait
 from ._mapping.requests import encode, encode_rows, to_parameters
 from ._mapping.results import decode_records
 from ._transport import Transport, read_json
 from ._usage import AttributeHint
 from ._values import Column, Row, decode_columns, decode_rows, encode_option
-from ._watch import Batch, Follower, Watch
+from ._watch import Batch, Watch, WatchState
 from .errors import Error, InterfaceError, ProgrammingError, Warning
 
 _LOG = logging.getLogger("unum_client")
@@ -41,6 +44,7 @@ class _Default(int):
     """The default of an argument, as opposed to the same number from the caller."""
 
 
+TIMEOUT_S = 10
 _RETRY_FOR_S = _Default(30)
 
 
@@ -93,9 +97,10 @@ class Client(AttributeHint):
     `endpoints` are the replicas' HTTP addresses. `certs` enables TLS, and is a directory from `unum cert issue` or an
     SSL context. `timeout` limits one attempt, and no attempt starts after `retry_for`; both are in seconds.
     A refused connection is retried if the client has reached the cluster before, or if `retry_for` is given.
+    The time of a WAIT clause is added to `timeout`.
     """
 
-    _hint = "use query, push or watch, or unum_client.connect for cursors and pandas.read_sql"
+    _hint = "use query, push, watch or follow, or unum_client.connect for cursors and pandas.read_sql"
 
     def __init__(
         self,
@@ -105,7 +110,7 @@ class Client(AttributeHint):
         user: str | None = None,
         password: str = "",
         consistency: str = "linearizable",
-        timeout: float = 10,
+        timeout: float = TIMEOUT_S,
         retry_for: float = _RETRY_FOR_S,
     ) -> None:
         if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
@@ -115,8 +120,15 @@ class Client(AttributeHint):
         self._transport = Transport(endpoints, certs, user, password)
         self._consistency, self._timeout, self._retry_for = consistency, timeout, retry_for
 
+    @classmethod
+    def _over(cls, transport: Transport, timeout_s: float) -> Self:
+        """A client that shares a node's cluster and credentials."""
+        client = cls(timeout=timeout_s)
+        client._transport = transport
+        return client
+
     def close(self) -> None:
-        """Has no effect, because each call closes its own connection."""
+        """Has no effect, because each call, watch and follower closes its own connection."""
 
     def __enter__(self) -> Self:
         return self
@@ -130,11 +142,11 @@ class Client(AttributeHint):
         body = self._statement(sql, parameters, consistency=self._consistency)
         headers = {"Idempotency-Key": uuid.uuid4().hex}
         writes = not _READ.match(sql)
+        post = post_and_wait if writes and has_wait(sql) else _post_query
         attempts = self._attempts(writes=writes)
         while True:
             try:
-                with self._transport.post(attempts.replica, "/v1/query", body, headers, self._timeout) as response:
-                    result = read_json(response)
+                result = post(self._transport, attempts.replica, body, headers, self._timeout)
             except Error as error:
                 attempts.failed(error)
             else:
@@ -199,25 +211,49 @@ class Client(AttributeHint):
         if callable(parameters):
             raise ProgrammingError("watch takes no callback; iterate over it: for batch in client.watch(sql)")
         _check_statement(sql, parameters)
-        return Watch(self._batches(sql, parameters, interval))
+        interrupt = Interrupt()
+        return Watch(self._batches(sql, parameters, interval, interrupt), interrupt)
 
-    def _batches(self, sql: str, parameters: Sequence[object], interval: float) -> Generator[Batch, None, None]:
+    @overload
+    def follow(self, sql: str, parameters: Sequence[object] = (), *, row: None = None) -> Follower[Row]: ...
+
+    @overload
+    def follow(self, sql: str, parameters: Sequence[object] = (), *, row: type[_T]) -> Follower[_T]: ...
+
+    def follow(self, sql: str, parameters: Sequence[object] = (), *, row: type | None = None) -> Follower[Any]:
+        """Keeps the result of a SELECT current in the background. It needs no reachable cluster.
+
+        The rows are dicts, or instances of `row` as in `Result.decode`.
+        """
+        body = follow_body(sql, parameters, self._timeout)
+        transport = self._transport
+        return Follower(Request(body=body, row=row, timeout_s=self._timeout, transport=lambda: transport))
+
+    def _batches(
+        self, sql: str, parameters: Sequence[object], interval: float, interrupt: Interrupt
+    ) -> Generator[Batch, None, None]:
         body = self._statement(sql, parameters, interval_ms=round(interval * 1000))
-        follower, timeout = Follower(), self._timeout + interval
+        state = WatchState()
+        timeout = self._timeout + interval
         attempts: Attempts | None = None
-        while True:
+        while not interrupt.is_set:
             replica = attempts.replica if attempts else self._transport.preferred
-            headers = {"Last-Event-ID": follower.resume_token}
+            headers = {"Last-Event-ID": state.resume_token}
             try:
-                with self._transport.post(replica, "/v1/watch", body, headers, timeout) as response:
-                    for batch in follower.batches(response):
+                with (
+                    interrupt.request() as attach,
+                    self._transport.post(replica, "/v1/watch", body, headers, timeout, on_connect=attach) as response,
+                ):
+                    for batch in state.batches(response):
                         self._transport.observe(batch.revision)
                         attempts = None
                         yield batch
             except Error as error:
+                if interrupt.is_set:
+                    return
                 attempts = attempts or self._attempts(writes=False)
                 attempts.replica = replica
-                attempts.failed(error)
+                interrupt.sleep(attempts.record(error))
 
     def _attempts(self, *, writes: bool) -> Attempts:
         # An address that has never answered is probably wrong, so by default it is reported at once.
@@ -225,16 +261,35 @@ class Client(AttributeHint):
         return Attempts(self._transport, self._retry_for, writes=writes, reconnects=reconnects)
 
     def _statement(self, sql: str, parameters: Sequence[object], **options: object) -> bytes:
-        options |= {"min_revision": self._transport.revision, "timeout_ms": math.ceil(self._timeout * 1000)}
-        sql, values = inline(sql, parameters)
-        check_lists(sql, values)
-        return encode({"sql": sql, "params": to_parameters(values), "bigint": "string", **options})
+        return _encode_statement(sql, parameters, self._timeout, min_revision=self._transport.revision, **options)
+
+
+def follow_body(sql: str, parameters: Sequence[object], timeout_s: float) -> bytes:
+    """It needs no `min_revision`, because the first event of each stream is linearizable."""
+    if callable(parameters):
+        raise ProgrammingError("follow takes no callback, and the class of its rows as a keyword: row=Peer")
+    _check_statement(sql, parameters)
+    return _encode_statement(sql, parameters, timeout_s)
+
+
+def _encode_statement(sql: str, parameters: Sequence[object], timeout_s: float, **options: object) -> bytes:
+    options["timeout_ms"] = math.ceil(timeout_s * 1000)
+    sql, values = inline(sql, parameters)
+    check_lists(sql, values)
+    return encode({"sql": sql, "params": to_parameters(values), "bigint": "string", **options})
+
+
+def _post_query(
+    transport: Transport, replica: int, body: bytes, headers: Mapping[str, str], timeout_s: float
+) -> dict[str, Any]:
+    with transport.post(replica, "/v1/query", body, headers, timeout_s) as response:
+        return read_json(response)
 
 
 def _stack_level() -> int:
     """Returns the `stacklevel` of the first caller outside this package."""
     level, frame = 0, inspect.currentframe()
-    while frame and frame.f_globals.get("__package__") == __package__:
+    while frame and f"{frame.f_globals.get('__package__')}.".startswith(f"{__package__}."):
         level, frame = level + 1, frame.f_back
     return level
 

@@ -34,6 +34,11 @@ def _literal(value: object) -> str | None:
     return f"(-{digits})" if value < 0 else digits
 
 
+def without_quoted(sql: str) -> str:
+    """Replaces strings, quoted names, comments and placeholders with spaces."""
+    return _TOKEN.sub(" ", sql)
+
+
 def _places(sql: str) -> list[int]:
     return [token.start() for token in _TOKEN.finditer(sql) if token[0] == "?"]
 

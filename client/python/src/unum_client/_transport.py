@@ -7,6 +7,7 @@ import re
 import socket
 import ssl
 import threading
+import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from http.client import BadStatusLine, HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
@@ -100,7 +101,6 @@ def _address(endpoint: str, has_tls: bool) -> tuple[str, int]:
 
 
 def _tls_context(directory: Path, with_identity: bool) -> ssl.SSLContext:
-    directory = directory.expanduser()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
         context.load_verify_locations(directory / "replicas-authority.pem")
@@ -147,7 +147,7 @@ def _delay_s(response: HTTPResponse) -> float:
 class Transport:
     """The replicas of one cluster, its ID, and the highest revision that any of them has returned.
 
-    With `defers_certs`, a certificate directory is not read, and no replica is trusted until `load_certs` succeeds.
+    With `defers_certs`, a certificate directory is not read before the first connection or `load_certs`.
     """
 
     def __init__(
@@ -173,44 +173,66 @@ class Transport:
         self.addresses = [_address(endpoint.strip(), certs is not None) for endpoint in endpoints]
         self.preferred = 0
         self.revision = 0
-        self._cluster: str | None = None
+        self.cluster: str | None = None
         self._lock = threading.Lock()
+        if not isinstance(certs, ssl.SSLContext | None):
+            # The files are read again later, when the working directory may have changed.
+            certs = Path(certs).expanduser().absolute()
         self._certs, self._has_identity = certs, user is None
         self.has_certs = False
+        self._loaded_times: dict[str, int] | None = None
+        self._reload_error: str | None = None
         if defers_certs and not isinstance(certs, ssl.SSLContext | None):
             self._tls: ssl.SSLContext | None = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         else:
             self.load_certs()
         credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
         self._headers = {} if user is None else {"Authorization": f"Basic {credentials}"}
+        _TRANSPORTS.add(self)
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a client cannot be pickled; create one in each process, or share it between threads")
 
     def load_certs(self) -> None:
-        """Reads the certificate directory. After an error, the previous certificates remain in use."""
+        """Reads the certificate directory if it has changed. After an error, the previous certificates stay in use."""
+        times = self._certs_changed_at()
+        if times == self._loaded_times:
+            return
+        # A failure is retried, because a file that was being written can keep its change time.
+        self._loaded_times = None
         certs = self._certs
-        self._tls = certs if isinstance(certs, ssl.SSLContext | None) else _tls_context(Path(certs), self._has_identity)
-        self.has_certs = True
+        tls = certs if isinstance(certs, ssl.SSLContext | None) else _tls_context(certs, self._has_identity)
+        with self._lock:
+            self._tls = tls
+            self._loaded_times = times
+            self._reload_error = None
+            self.has_certs = True
 
-    def certs_changed_at(self) -> dict[str, int]:
+    def _certs_changed_at(self) -> dict[str, int]:
         """The change time of each certificate file that exists."""
         times: dict[str, int] = {}
         if not isinstance(self._certs, ssl.SSLContext | None):
             for name in ("replicas-authority.pem", "certificate.pem", "key.pem"):
                 # `load_certs` reports a file that cannot be read.
                 with suppress(OSError):
-                    times[name] = Path(self._certs, name).expanduser().stat().st_ctime_ns
+                    times[name] = (self._certs / name).stat().st_ctime_ns
         return times
 
     def unpin(self) -> None:
         """Forgets the cluster, so that the next one to serve a request is pinned."""
         with self._lock:
-            self._cluster, self.revision = None, 0
+            self.cluster, self.revision = None, 0
 
-    def observe(self, revision: int) -> None:
+    def observe(self, revision: int, cluster: str | None = None) -> None:
+        """Ignores a late response of a `cluster` that another thread has unpinned."""
         with self._lock:
-            self.revision = max(self.revision, revision)
+            if cluster in (None, self.cluster):
+                self.revision = max(self.revision, revision)
+
+    def reset_after_fork(self) -> None:
+        """A parent's thread may have held the lock, or one inside the TLS context."""
+        self._lock = threading.Lock()
+        self._loaded_times = None
 
     @contextmanager
     def post(
@@ -230,7 +252,7 @@ class Transport:
         The attempt has its own connection, unless it is given `keep_alive`. The request must then be safe to repeat.
         """
         host, port = self.addresses[replica]
-        pinned = {} if self._cluster is None else {CLUSTER_HEADER: self._cluster}
+        pinned = {} if self.cluster is None else {CLUSTER_HEADER: self.cluster}
 
         def send(http: HTTPConnection) -> HTTPResponse:
             http.sock.settimeout(timeout + grace)
@@ -263,6 +285,8 @@ class Transport:
                 connection = None
         except (OSError, HTTPException, ValueError) as error:
             if why := _rejection(error):
+                if self._reload_error:
+                    why += f"; {self._reload_error}"
                 raise NotConnectedError(f"cannot connect to {host}:{port}: {why}") from None
             remedy = f"check that the replica runs and that this is its HTTP port ({DEFAULT_PORT} by default)"
             raise NoResponseError(f"no complete response from {host}:{port}: {error!r:.200}; {remedy}") from error
@@ -272,6 +296,12 @@ class Transport:
 
     def _connect(self, replica: int, timeout: float) -> Connection:
         host, port = self.addresses[replica]
+        try:
+            self.load_certs()
+        except errors.InterfaceError as error:
+            if not self.has_certs:
+                raise
+            self._reload_error = str(error)
         tls = self._tls
         http = HTTPSConnection(host, port, context=tls) if tls else HTTPConnection(host, port)
         http.timeout = min(timeout, CONNECT_TIMEOUT_S)
@@ -289,9 +319,9 @@ class Transport:
         # A proxy's own responses, and those of replicas before 0.4.0, have no ID.
         cluster = response.headers.get(CLUSTER_HEADER)
         with self._lock:
-            if self._cluster is None and (response.status == 200 or "Unum-Revision" in response.headers):
-                self._cluster = cluster
-            known = self._cluster
+            if self.cluster is None and (response.status == 200 or "Unum-Revision" in response.headers):
+                self.cluster = cluster
+            known = self.cluster
         if cluster is not None and known is not None and cluster != known:
             raise errors.OtherClusterError(
                 f"{address} belongs to cluster {cluster}, but this client is pinned to cluster {known}; "
@@ -299,7 +329,7 @@ class Transport:
             )
 
     def _check(self, response: HTTPResponse) -> None:
-        self.observe(int(response.headers.get("Unum-Revision", 0)))
+        self.observe(int(response.headers.get("Unum-Revision", 0)), response.headers.get(CLUSTER_HEADER))
         if response.status == 200:
             return
         if response.headers.get_content_type() == "application/problem+json":
@@ -318,3 +348,15 @@ class Transport:
             detail += f"; check that the endpoint leads to a replica's HTTP port ({DEFAULT_PORT} by default)"
         # A proxy may have forwarded the request before it failed.
         raise NoResponseError(detail) if response.status >= 500 else errors.InterfaceError(detail)
+
+
+_TRANSPORTS: weakref.WeakSet[Transport] = weakref.WeakSet()
+
+
+def _after_fork() -> None:
+    for transport in _TRANSPORTS:
+        transport.reset_after_fork()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -1,12 +1,14 @@
 """Turns the server-sent events of `/v1/watch` into batches that continue across replicas."""
 
 import json
+import threading
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Self
 
 from ._diagnostic import Diagnostic, decode_warnings
+from ._interrupt import Interrupt
 from ._transport import NoResponseError, error_of
 from ._usage import AttributeHint
 from ._values import Column, Row, decode_columns, decode_rows
@@ -42,14 +44,31 @@ class Watch(Generator[Batch, None, None], AttributeHint):
 
     _hint = "iterate over it, as in for batch in client.watch(sql): print(batch.rows), or use query for one result"
 
-    def __init__(self, batches: Generator[Batch, None, None]) -> None:
+    def __init__(self, batches: Generator[Batch, None, None], interrupt: Interrupt) -> None:
         self._batches = batches
+        self._interrupt = interrupt
+        self._executing = threading.Lock()
 
     def send(self, value: None) -> Batch:
-        return self._batches.send(value)
+        try:
+            with self._executing:
+                return self._batches.send(value)
+        finally:
+            if self._interrupt.is_set:
+                self.close()
 
     def throw(self, *error: Any) -> Batch:
         return self._batches.throw(*error)
+
+    def close(self) -> None:
+        """Ends the watch, also from another thread or a signal handler."""
+        self._interrupt.set()
+        # An executing generator cannot be closed, so `send` then does it.
+        if self._executing.acquire(blocking=False):
+            try:
+                self._batches.close()
+            finally:
+                self._executing.release()
 
     def __enter__(self) -> Self:
         return self
@@ -58,7 +77,7 @@ class Watch(Generator[Batch, None, None], AttributeHint):
         self.close()
 
 
-class Follower:
+class WatchState:
     """The result that a watch holds."""
 
     def __init__(self) -> None:

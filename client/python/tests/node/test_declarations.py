@@ -24,9 +24,9 @@ def pushes(monkeypatch):
     """The tables of each push that this process sends."""
     sent, push = [], Lease.push
 
-    def record(lease, node, fields):
+    def record(lease, node, fields, **options):
         sent.append(json.loads(b"{%b}" % fields))
-        return push(lease, node, fields)
+        return push(lease, node, fields, **options)
 
     monkeypatch.setattr(Lease, "push", record)
     return sent
@@ -107,8 +107,8 @@ def test_table_is_first_until_it_was_visible(client, new_node, name, provide):
 def test_table_is_still_first_after_a_lost_acknowledgement(client, new_node, name, monkeypatch):
     push, is_lost = Lease.push, threading.Event()
 
-    def lose_one_reply(lease, node, fields):
-        accepted = push(lease, node, fields)
+    def lose_one_reply(lease, node, fields, **options):
+        accepted = push(lease, node, fields, **options)
         if not is_lost.is_set():
             is_lost.set()
             raise OperationalError("the reply was lost")

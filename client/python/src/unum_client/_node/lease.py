@@ -59,7 +59,9 @@ class Api:
         self.ip = ""
         self._stopping = stopping
 
-    def call(self, path: str, body: bytes, backoff: Backoff | None = None) -> dict[str, Any]:
+    def call(
+        self, path: str, body: bytes, backoff: Backoff | None = None, *, is_urgent: bool = False
+    ) -> dict[str, Any]:
         """Repeats the same request on one replica after another. Raises the last error if all of them fail.
 
         The caller must then wait until `retry_at` of the backoff. Another thread passes its own.
@@ -70,7 +72,7 @@ class Api:
         timeout = _attempt_timeout_s(body)
         while not self._stopping.is_set():
             try:
-                reply = self._served(attempts.replica, path, body, timeout)
+                reply = self._served(attempts.replica, path, body, timeout, is_urgent=is_urgent)
             except Error as error:
                 pause_s = attempts.record(error)
                 if pause_s and time.monotonic() + pause_s > deadline:
@@ -81,10 +83,14 @@ class Api:
                 return reply
         raise StoppedError("the node has stopped")
 
-    def attempt(self, replica: int, path: str, body: bytes, timeout: float) -> dict[str, Any]:
+    def attempt(
+        self, replica: int, path: str, body: bytes, timeout: float, *, is_urgent: bool = False
+    ) -> dict[str, Any]:
+        # The replica commits an urgent push without waiting for its batch to fill.
+        headers = {"Unum-Urgent": "1"} if is_urgent else {}
         try:
             with self.transport.post(
-                replica, path, body, {}, timeout, grace=0, on_connect=self._note_ip, keep_alive=self.keep_alive
+                replica, path, body, headers, timeout, grace=0, on_connect=self._note_ip, keep_alive=self.keep_alive
             ) as response:
                 reply = read_json(response)
         except Error as error:
@@ -98,9 +104,11 @@ class Api:
             self.keep_alive.drop()
         return reply
 
-    def _served(self, replica: int, path: str, body: bytes, timeout: float) -> dict[str, Any]:
+    def _served(
+        self, replica: int, path: str, body: bytes, timeout: float, *, is_urgent: bool = False
+    ) -> dict[str, Any]:
         """Like `attempt`, but a reply of `unavailable` is an error."""
-        reply = self.attempt(replica, path, body, timeout)
+        reply = self.attempt(replica, path, body, timeout, is_urgent=is_urgent)
         if unavailable := reply.get("unavailable"):
             raise self._unavailable(unavailable)
         return reply
@@ -126,7 +134,9 @@ class DeadlineApi(Api):
         self._api = api
         self._deadline = deadline
 
-    def call(self, path: str, body: bytes, backoff: Backoff | None = None) -> dict[str, Any]:
+    def call(
+        self, path: str, body: bytes, backoff: Backoff | None = None, *, is_urgent: bool = False
+    ) -> dict[str, Any]:
         # Without a backoff, it tries the other replicas before it waits for an overloaded one.
         attempts = Attempts(self.transport, float("inf"), writes=False, reconnects=True, backoff=backoff)
         untried = len(self.transport.addresses)
@@ -136,7 +146,7 @@ class DeadlineApi(Api):
             # A frozen replica must leave time for the next one.
             timeout = min(left_s / 2 if untried > 0 else left_s, _attempt_timeout_s(body))
             try:
-                return self._served(attempts.replica, path, body, timeout)
+                return self._served(attempts.replica, path, body, timeout, is_urgent=is_urgent)
             except Error as error:
                 failure = error
                 pause_s = attempts.record(error)
@@ -187,11 +197,11 @@ class Lease:
             self._after = reply["last_epoch"]
         raise HeldError("other publishers keep registering this node; use another node ID")
 
-    def push(self, node: bytes, fields: bytes) -> dict[str, Any]:
+    def push(self, node: bytes, fields: bytes, *, is_urgent: bool = False) -> dict[str, Any]:
         """Sends the next push, whose other JSON members are `fields`, and returns the reply's `accepted`."""
         self._sequence += 1
         body = b'{"node":%b,"epoch":%d,"sequence":%d,%b}' % (node, self.epoch or 0, self._sequence, fields)
-        reply = self._api.call("/v1/ingest/publish", body)
+        reply = self._api.call("/v1/ingest/publish", body, is_urgent=is_urgent)
         if refused := reply.get("refused"):
             if refused["lease_lost"]:
                 self.epoch = None

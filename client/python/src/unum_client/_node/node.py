@@ -11,11 +11,14 @@ import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Self, TypeVar, overload
 
 from .._built_in_tables import is_built_in
+from .._client import TIMEOUT_S, Client, Result, follow_body
+from .._follow import Follower, Request
 from .._transport import Transport
-from ..errors import InterfaceError, ProgrammingError
+from .._values import Row
+from ..errors import InterfaceError, OtherClusterError, ProgrammingError
 from .declaration import parse_declaration
 from .declarations_table import DECLARATIONS_TABLE, Process
 from .names import check_name
@@ -27,6 +30,7 @@ from .status import NodeStatus, SettingsOrigin
 from .tables import Table
 
 _LOG = logging.getLogger("unum_client")
+_T = TypeVar("_T")
 
 NAME_CHARS_MAX = 64
 KEY_BYTES_MAX = 256
@@ -88,7 +92,7 @@ class Node:
         self._connect = functools.partial(Transport, endpoints, certs, user, password)
         # Reports invalid endpoints and certificates where they were passed. A worker can boot while its certificates
         # are being replaced, and an exception would then stop gunicorn.
-        self._connect(defers_certs=workers)
+        self._idle_transport = self._connect(defers_certs=workers)
         self._options = Options(
             node_type=node_type,
             id=id,
@@ -200,6 +204,37 @@ class Node:
         timeout_s = _seconds("timeout", timeout, 0, WAIT_MAX_S)
         return self._require_running().push_now(timeout_s)
 
+    def query(self, sql: str, parameters: Sequence[object] = (), *, timeout: float | timedelta = TIMEOUT_S) -> Result:
+        """Like `Client.query`, with the node's endpoints and credentials. The node need not be running."""
+        client = Client._over(self._transport(), _seconds("timeout", timeout, 0, WAIT_MAX_S))
+        try:
+            return client.query(sql, parameters)
+        except OtherClusterError:
+            if self._running():
+                raise
+        self._idle_transport.unpin()
+        return client.query(sql, parameters)
+
+    @overload
+    def follow(self, sql: str, parameters: Sequence[object] = (), *, row: None = None) -> Follower[Row]: ...
+
+    @overload
+    def follow(self, sql: str, parameters: Sequence[object] = (), *, row: type[_T]) -> Follower[_T]: ...
+
+    def follow(self, sql: str, parameters: Sequence[object] = (), *, row: type | None = None) -> Follower[Any]:
+        """Like `Client.follow`, with the node's endpoints and credentials. `start` and `stop` do not affect it.
+
+        After a restore it moves to the new cluster with the node, and its revisions start again.
+        """
+        request = Request(
+            body=follow_body(sql, parameters, TIMEOUT_S),
+            row=row,
+            timeout_s=TIMEOUT_S,
+            transport=self._transport,
+            on_other_cluster=self._idle_transport.unpin,
+        )
+        return Follower(request)
+
     def status(self) -> NodeStatus:
         """Returns the node's state in this process, without contacting the cluster."""
         if publisher := self._running():
@@ -225,6 +260,11 @@ class Node:
         """A forked child has its parent's publisher in memory, and must not touch it."""
         publisher = self._publisher
         return publisher if publisher and publisher.pid == os.getpid() else None
+
+    def _transport(self) -> Transport:
+        """A running node reads the cluster that it pushes to. Only its publisher, which has the lease, may unpin it."""
+        publisher = self._running()
+        return publisher.transport if publisher else self._idle_transport
 
     def _require_running(self) -> Publisher:
         if publisher := self._running():

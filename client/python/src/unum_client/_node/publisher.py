@@ -51,6 +51,7 @@ class Publisher:
         process: Process,
     ) -> None:
         self.pid = os.getpid()
+        self.transport = transport
         self._stopped = threading.Event()
         self._release_error: str | None = "no answer within the stop timeout"
         self._counter_tables = [table.name for table in tables if table.has_counters]
@@ -91,7 +92,6 @@ class Publisher:
         self._session: Session | None = None
         self._is_in_outage = False
         self._sweep_at = 0.0
-        self._certs_changed_at: dict[str, int] | None = None
 
         # Guards the following. Its lock is reentrant, so a signal handler may call `stop` or `status`.
         self._changed = threading.Condition()
@@ -101,6 +101,8 @@ class Publisher:
         self._revision: int | None = None
         # Each `push_now` takes the next ticket. A push serves the tickets taken before its rows were collected.
         self._tickets = self._served = self._denied = 0
+        # The last ticket of `push_now`. Pushes of settings are not urgent, because a whole fleet makes them at once.
+        self._urgent_ticket = 0
         # Until when the program may be waiting in `push_now`.
         self._awaited_until = 0.0
 
@@ -155,7 +157,8 @@ class Publisher:
     def push_now(self, timeout_s: float) -> int:
         with self._changed:
             self._awaited_until = max(self._awaited_until, time.monotonic() + timeout_s)
-        return self._await_push(timeout_s)
+            self._urgent_ticket = self._tickets + 1
+            return self._await_push(timeout_s)
 
     def _await_push(self, timeout_s: float) -> int:
         with self._changed:
@@ -204,7 +207,7 @@ class Publisher:
                 self._stream.close()
             if self._thread.is_alive():
                 self._thread.join(FINISH_SHARE * self._options.stop_timeout_s)
-            transport = self._api.transport
+            transport = self.transport
             # A thread that has not finished may be waiting for a frozen replica.
             transport.preferred = (transport.preferred + self._thread.is_alive()) % len(transport.addresses)
             if self._counter_tables:
@@ -329,7 +332,9 @@ class Publisher:
     def _push(self, lease: Lease, collected: Collected, ticket: int) -> None:
         self._pusher = self._pusher or Pusher(lease)
         snapshots = self._collector.snapshots(collected, is_last=False)
-        pushed = self._pusher.push(self._describe_node(lease), snapshots, collected.stale)
+        # A `push_now` also waits for a periodic push that is ahead of its own.
+        is_urgent = self._urgent_ticket > self._served
+        pushed = self._pusher.push(self._describe_node(lease), snapshots, collected.stale, is_urgent=is_urgent)
         self._is_in_outage = False
         self._problems.end(PUSH)
         self._collector.pushed(collected, pushed)
@@ -346,7 +351,7 @@ class Publisher:
 
     def _failed(self, error: Exception, ticket: int) -> float:
         """Records a failure, and returns the pause before the next attempt."""
-        lease, transport, cause = self._membership.lease, self._api.transport, describe(error)
+        lease, transport, cause = self._membership.lease, self.transport, describe(error)
         is_transient = is_outage(error) or isinstance(error, HeldError)
         if isinstance(error, OtherClusterError) and lease:
             # After a restore, epochs and revisions start again.
@@ -377,20 +382,13 @@ class Publisher:
         return backoff.retry_at - now
 
     def _reload_certs(self) -> None:
-        transport = self._api.transport
-        changed_at = transport.certs_changed_at()
-        if changed_at == self._certs_changed_at:
-            return
         try:
-            transport.load_certs()
+            self.transport.load_certs()
         except Error as error:
-            if not transport.has_certs:
+            if not self.transport.has_certs:
                 raise
-            # The next push tries again, because a file that was being written can keep its change time.
-            self._certs_changed_at = None
             self._problems.begin(CERTIFICATES, describe(error))
         else:
-            self._certs_changed_at = changed_at
             self._problems.end(CERTIFICATES)
 
     def _remove_abandoned(self) -> None:

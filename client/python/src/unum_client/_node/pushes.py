@@ -43,17 +43,25 @@ class Pusher:
         pusher._stored = self._stored
         return pusher
 
-    def push(self, node: bytes, snapshots: Mapping[str, Snapshot], stale: Mapping[str, str]) -> Pushed:
+    def push(
+        self, node: bytes, snapshots: Mapping[str, Snapshot], stale: Mapping[str, str], *, is_urgent: bool = False
+    ) -> Pushed:
         """Makes all snapshots visible at one revision. `stale` has the cause for each table without one."""
         # A push that fails may still be applied, so no reference survives it.
         stored, self._stored = self._stored, {}
         try:
-            return self._push(node, snapshots, stale, stored)
+            return self._push(node, snapshots, stale, stored, is_urgent=is_urgent)
         except RowsNeededError:
-            return self._push(node, snapshots, stale, {})
+            return self._push(node, snapshots, stale, {}, is_urgent=is_urgent)
 
     def _push(
-        self, node: bytes, snapshots: Mapping[str, Snapshot], stale: Mapping[str, str], stored: Mapping[str, Stored]
+        self,
+        node: bytes,
+        snapshots: Mapping[str, Snapshot],
+        stale: Mapping[str, str],
+        stored: Mapping[str, Stored],
+        *,
+        is_urgent: bool,
     ) -> Pushed:
         pushed = Pushed()
 
@@ -62,7 +70,9 @@ class Pusher:
             refused = [{"table": name, "why": f"stale: {cause}"} for name, cause in stale.items()]
             refused += [{"table": name, "why": why} for name, why in pushed.rejected.items()]
             fields = (b",".join(tables), to_json(unchanged), to_json(refused))
-            accepted = self._lease.push(node, b'"tables":[%b],"unchanged":%b,"refused":%b' % fields)
+            accepted = self._lease.push(
+                node, b'"tables":[%b],"unchanged":%b,"refused":%b' % fields, is_urgent=is_urgent
+            )
             pushed.rejected |= {one["table"]: one["why"] for one in accepted["refused"] if one["table"] not in stale}
             pushed.revision = accepted["revision"]
             pushed.notes += accepted["notes"]
