@@ -168,10 +168,11 @@ async fn followers_share_a_run_that_only_a_relevant_change_repeats() {
 
 #[tokio::test]
 async fn result_equals_the_query_after_every_random_change() {
-    const QUERIES: [&str; 10] = [
+    const QUERIES: [&str; 11] = [
         "SELECT node_id, port FROM cluster_a WHERE service = 'x' AND status = 'up'",
         "SELECT cpu FROM cluster_a WHERE port = 1",
         "SELECT COUNT(*) FROM cluster_a",
+        "SELECT COUNT(*) FROM cluster_a WHERE status = 'up'",
         "SELECT MAX(revision) FROM cluster_a WHERE node_id = 'n1'",
         "SELECT port FROM cluster_a WHERE service = 'x' UNION ALL SELECT -port FROM cluster_a WHERE service = '1' ORDER BY 1",
         "SELECT COUNT(b.port) FROM cluster_a a LEFT JOIN cluster_b b ON a.node_id = b.node_id AND b.service = 'x'",
@@ -198,6 +199,7 @@ async fn result_equals_the_query_after_every_random_change() {
                 (0..pick(3)).map(|_| (["x", "y"][pick(2)], pick(3) as i64, [0.0, -0.0, 1.5][pick(3)])).collect();
             match pick(10) {
                 0 => rig.mark_stale(node),
+                6 => rig.mark_stale(2 + step),
                 1 => rig.apply(Command::RemoveNode { at_us: 0, node: key(node) }),
                 2 => rig.push(node, table("events", &rows).added(Kept { rows: 2, ..Kept::ALL })),
                 // A number in a column of text, and a new column that moves the provenance columns.
@@ -220,7 +222,7 @@ async fn result_equals_the_query_after_every_random_change() {
             assert_eq!(*held, rig.query(sql).await, "step {step}: {sql}");
         }
     }
-    assert!(runs < 375, "{runs} of 600 possible runs");
+    assert!(runs < 420, "{runs} of 660 possible runs");
 }
 
 #[tokio::test]
