@@ -5,7 +5,7 @@ use std::ops::AddAssign;
 
 use unum_proto::model::{NodeKey, TableName};
 
-use crate::{State, Table};
+use crate::{Hashed, Snapshot, State, Table};
 
 /// The quota usage of one or more nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -29,7 +29,11 @@ impl AddAssign for QuotaUsage {
 impl Table {
     /// A node's usage in this table; zero if it has not pushed the table.
     pub fn held_by(&self, node: &NodeKey) -> QuotaUsage {
-        let Some(snapshot) = self.snapshots.get(node) else { return QuotaUsage::default() };
+        self.snapshots.get(node).map_or_else(QuotaUsage::default, |snapshot| self.held_with(node, snapshot))
+    }
+
+    /// Like [`Self::held_by`], for a caller that has found the node's table snapshot.
+    pub(crate) fn held_with(&self, node: &NodeKey, snapshot: &Hashed<Snapshot>) -> QuotaUsage {
         let (rows, bytes) = self.pieces.get(node).map_or((0, 0), |pieces| (pieces.rows(), pieces.kept_bytes()));
         QuotaUsage { tables: 1, rows: rows + snapshot.rows.len() as u64, bytes: bytes + snapshot.part().bytes }
     }

@@ -17,7 +17,7 @@ use unum_proto::model::{
 
 use super::Transition;
 use super::rows::Placed;
-use crate::{Deltas, KnownSchema, Node, ROW_BYTES, StampedPush, State, StoredRows};
+use crate::{Deltas, Hashed, KnownSchema, Node, ROW_BYTES, Snapshot, StampedPush, State, StoredRows, Table};
 
 impl PatchTarget for KnownSchema {
     fn position(&self, column: &ColumnName) -> Option<usize> {
@@ -51,17 +51,23 @@ impl Node {
     }
 }
 
+/// The rows that a delta changes.
+struct Base<'a> {
+    table: &'a Table,
+    snapshot: &'a Hashed<Snapshot>,
+}
+
 impl State {
-    fn has_base(&self, node: &NodeKey, delta: &TableDelta) -> bool {
-        let base = self.tables.get(&delta.table).and_then(|table| table.snapshots.get(node));
-        base.is_some_and(|base| base.revision == delta.base_revision || planted(Bug::WrongBase))
-            && !self.is_audit_log(node, &delta.table)
+    fn base_of(&self, node: &NodeKey, delta: &TableDelta) -> Option<Base<'_>> {
+        let table = self.tables.get(&delta.table).filter(|_| !self.is_audit_log(node, &delta.table))?;
+        let snapshot = table.snapshots.get(node)?;
+        (snapshot.revision == delta.base_revision || planted(Bug::WrongBase)).then_some(Base { table, snapshot })
     }
 
     /// Applies a delta to the node's stored rows. Returns the new rows and the table's growth in bytes.
-    fn patched(&self, node: &NodeKey, delta: &TableDelta) -> Result<(Placed, i64), PatchError> {
-        let table = &self.tables[&delta.table];
-        let held = table.held_by(node);
+    fn patched(&self, node: &NodeKey, base: Base<'_>, delta: &TableDelta) -> Result<(Placed, i64), PatchError> {
+        let Base { table, snapshot } = base;
+        let held = table.held_with(node, snapshot);
         let is_too_large =
             held.rows > DELTA_ROWS_MAX as u64 || held.bytes - ROW_BYTES * held.rows > DELTA_TABLE_BYTES_MAX as u64;
         if is_too_large || !TIMES_US.contains(&delta.collected_at_us) {
@@ -69,7 +75,7 @@ impl State {
         }
         let base: Cow<'_, StoredRows> = match table.pieces.contains_key(node) {
             true => Cow::Owned(table.node_rows(node).collect()),
-            false => Cow::Borrowed(&table.snapshots[node].rows),
+            false => Cow::Borrowed(&snapshot.rows),
         };
         let (rows, changed_in_place) = base.patched(delta, table.schema.value(), self.level())?;
         let mut growth = rows.charged_bytes() as i64 - base.charged_bytes() as i64;
@@ -91,13 +97,12 @@ impl Transition<'_> {
         deltas: Deltas,
     ) -> Result<Vec<(TableName, Placed)>, PushOutcome> {
         let node = &stamped.push.node.key;
-        if !deltas.tables.iter().all(|delta| self.state.has_base(node, delta)) {
-            return Err(PushOutcome::RowsNeeded);
-        }
+        let bases: Option<Vec<_>> = deltas.tables.iter().map(|delta| self.state.base_of(node, delta)).collect();
+        let bases = bases.ok_or(PushOutcome::RowsNeeded)?;
         let mut room = i64::try_from(deltas.growth_bytes_max).unwrap_or(i64::MAX);
         let mut tables = Vec::with_capacity(deltas.tables.len());
-        for delta in deltas.tables {
-            match self.state.patched(node, &delta) {
+        for (delta, base) in deltas.tables.into_iter().zip(bases) {
+            match self.state.patched(node, base, &delta) {
                 Ok((placed, growth)) => {
                     room = room.saturating_sub(growth);
                     tables.push((delta.table, placed));
