@@ -89,8 +89,35 @@ kinds! {
 /// assert_eq!(COLUMNS[1].0, "depth");
 /// assert_eq!(row("mail", None), vec!["mail".into(), unum_proto::model::Value::Null]);
 /// ```
+///
+/// A trailing `fn NAME;` also defines a function of a position and the row's arguments, which computes only that column.
 #[macro_export]
 macro_rules! typed_rows {
+    (
+        $(#[$doc:meta])*
+        $vis:vis const $columns:ident;
+        $(#[$row_doc:meta])*
+        $row_vis:vis fn $row:ident($($arg:ident: $type:ty),* $(,)?) { $($before:tt)* }
+        $($name:literal: $kind:ident, $comment:literal => $value:expr;)+
+        fn $cell:ident;
+    ) => {
+        $crate::typed_rows! {
+            $(#[$doc])*
+            $vis const $columns;
+            $(#[$row_doc])*
+            $row_vis fn $row($($arg: $type),*) { $($before)* }
+            $($name: $kind, $comment => $value;)+
+        }
+
+        fn $cell(position: usize, $($arg: $type),*) -> $crate::model::Value {
+            $($before)*
+            let mut positions = 0..;
+            $(if positions.next() == Some(position) {
+                return $crate::model::typed::cell::<$crate::model::typed::$kind>($value);
+            })+
+            panic!("the table has no column {position}")
+        }
+    };
     (
         $(#[$doc:meta])*
         $vis:vis const $columns:ident;

@@ -7,6 +7,8 @@ use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 type Rows = for<'a> fn(&'a ReadContext) -> RowIter<'a>;
 
+type ProjectedRows = for<'a> fn(&'a ReadContext, &'a [usize]) -> RowIter<'a>;
+
 type StatefulRows = for<'a> fn(&'a ReadContext, &[(usize, String)], &mut Reservation) -> Result<RowIter<'a>, Refused>;
 
 /// A system table and its scan method. The method cannot be added as a field of [`SystemTable`], because that type is
@@ -19,6 +21,7 @@ pub(super) struct Entry {
 pub(super) enum Scan {
     Small,
     Streamed(Rows),
+    Projected(ProjectedRows),
     Stateful(StatefulRows),
     Pushed(&'static str),
 }
@@ -33,6 +36,11 @@ impl Entry {
     /// A table that grows with the catalog. Its scans build rows on demand.
     pub(super) const fn streamed(table: &'static SystemTable, rows: Rows) -> Self {
         Self { table, scan: Scan::Streamed(rows) }
+    }
+
+    /// A streamed table that computes only the columns at the given positions.
+    pub(super) const fn projected(table: &'static SystemTable, rows: ProjectedRows) -> Self {
+        Self { table, scan: Scan::Projected(rows) }
     }
 
     /// A streamed table whose iterator needs memory of its own, or the query's conditions.

@@ -7,20 +7,28 @@ use super::information_schema::pushed;
 use super::read_context::{ReadContext, RowIter, SystemTable};
 use super::{information_schema, inspection, mysql_user, unum};
 
-/// Returns the same rows as `table.rows`, or `None` if the table is small. `memory` accounts for the iterator's state.
+/// Returns these columns of `table.rows`, or `None` if the table is small. `memory` accounts for the iterator's state.
 pub(super) fn streamed_rows<'a>(
     table: &SystemTable,
     view: &'a ReadContext,
+    columns: &'a [usize],
     equalities: &[(usize, String)],
     memory: &mut Reservation,
 ) -> Result<Option<RowIter<'a>>, Refused> {
     let entry = LISTS.into_iter().flatten().find(|entry| std::ptr::eq(entry.table, table));
-    Ok(match entry.map(|entry| &entry.scan) {
-        None | Some(Scan::Small) => None,
-        Some(Scan::Streamed(rows)) => Some(rows(view)),
-        Some(Scan::Stateful(rows)) => Some(rows(view, equalities, memory)?),
-        Some(Scan::Pushed(source)) => Some(pushed::mapped_rows(view, source, table.columns, &[])),
-    })
+    let whole_rows = match entry.map(|entry| &entry.scan) {
+        None | Some(Scan::Small) => return Ok(None),
+        Some(Scan::Projected(rows)) => return Ok(Some(rows(view, columns))),
+        Some(Scan::Streamed(rows)) => rows(view),
+        Some(Scan::Stateful(rows)) => rows(view, equalities, memory)?,
+        Some(Scan::Pushed(source)) => pushed::mapped_rows(view, source, table.columns, &[]),
+    };
+    Ok(Some(project(whole_rows, columns)))
+}
+
+/// The columns at these positions of each row.
+pub(super) fn project<'a>(rows: RowIter<'a>, columns: &'a [usize]) -> RowIter<'a> {
+    Box::new(rows.map(|row| columns.iter().map(|position| row[*position].clone()).collect()))
 }
 
 const LISTS: [&[Entry]; 4] =

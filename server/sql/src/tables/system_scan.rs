@@ -41,10 +41,12 @@ impl SystemScan {
 
     async fn produce(self, mut sender: mpsc::Sender<RecordBatch>) -> Result<(), Refused> {
         let (mut iterator_memory, mut batch_memory) = (self.account.reservation(), self.account.reservation());
-        let streamed = registry::streamed_rows(self.table, &self.view, &self.equalities, &mut iterator_memory)?;
+        let streamed =
+            registry::streamed_rows(self.table, &self.view, &self.columns, &self.equalities, &mut iterator_memory)?;
         // Small tables reserve nothing, so that `SHOW PROCESSLIST` works while memory is exhausted.
         let is_large = streamed.is_some();
-        let mut rows = streamed.unwrap_or_else(|| Box::new((self.table.rows)(&self.view).into_iter())).peekable();
+        let small = || registry::project(Box::new((self.table.rows)(&self.view).into_iter()), &self.columns);
+        let mut rows = streamed.unwrap_or_else(small).peekable();
         loop {
             let (mut pending, mut bytes) = (Vec::new(), 0);
             while pending.len() < BATCH_ROWS
@@ -52,7 +54,6 @@ impl SystemScan {
                 && let Some(row) = rows.next()
             {
                 self.account.check_running()?;
-                let row: Row = self.columns.iter().map(|position| row[*position].clone()).collect();
                 bytes += size_of_val(row.as_slice()) + row.iter().map(Value::bytes).sum::<usize>();
                 if is_large {
                     batch_memory.grow_to(BATCHES_IN_FLIGHT * bytes)?;

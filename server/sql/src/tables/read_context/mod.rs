@@ -5,13 +5,12 @@ mod live;
 mod system_table;
 mod view_columns;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use unum_catalog::columnar::chunks;
 use unum_catalog::rbac::AUDIT_TABLE;
-use unum_catalog::{Hashed, NodeStatus, State, Table, columnar};
+use unum_catalog::{Hashed, Node, NodeStatus, State, Table, columnar};
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::{CLUSTER_PREFIX, Diagnostic, DiagnosticCode, NodeKey, QueryId, SqlSession, TableName};
 use unum_proto::stored;
@@ -283,9 +282,9 @@ impl ReadContext {
         self.source(schema, name).is_some()
     }
 
-    /// The nodes with rows in these tables, and those whose result of a collector is missing from them.
-    pub(crate) fn nodes_of<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>) -> BTreeSet<&NodeKey> {
-        let mut nodes: BTreeSet<&NodeKey> = BTreeSet::new();
+    /// The nodes with rows in these tables, and those whose result of a collector is missing from them, in order.
+    pub(crate) fn nodes_of<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<&NodeKey> {
+        let mut nodes: Vec<&NodeKey> = Vec::new();
         for (schema, name) in tables {
             if let Some(collector) = self.collector_of(schema, name) {
                 let missing = self.state.nodes.iter().filter(|(_, node)| lacks_result(&self.state, collector, node));
@@ -311,6 +310,9 @@ impl ReadContext {
                 },
                 Some(Source::View(_) | Source::History(_)) | None => {}
             }
+            // The keys of each table are sorted, and this sort merges such runs in linear time.
+            nodes.sort();
+            nodes.dedup();
         }
         nodes
     }
@@ -337,11 +339,21 @@ impl ReadContext {
             let (up, all) = chunks::nodes(&self.state, table);
             return (up as u32, all as u32);
         }
-        let nodes = self.nodes_of(tables.iter().copied());
-        let up = |key: &&&NodeKey| {
-            self.state.nodes.get(**key).is_some_and(|node| self.status_in(node, tables) == NodeStatus::Up)
-        };
-        (nodes.iter().filter(up).count() as u32, nodes.len() as u32)
+        let keys = self.nodes_of(tables.iter().copied());
+        let up = self.records_of(&keys).filter(|node| self.status_in(node, tables) == NodeStatus::Up);
+        (up.count() as u32, keys.len() as u32)
+    }
+
+    /// The records of these nodes, which must be sorted. Consecutive nodes need no search.
+    fn records_of<'a>(&'a self, keys: &'a [&NodeKey]) -> impl Iterator<Item = &'a Node> {
+        let mut following = self.state.nodes.range::<_, NodeKey>(..);
+        keys.iter().filter_map(move |key| {
+            let (found, node) = following.next().filter(|(next, _)| next == key).or_else(|| {
+                following = self.state.nodes.range::<_, NodeKey>(*key..);
+                following.next()
+            })?;
+            (found == *key).then(|| node.value())
+        })
     }
 }
 

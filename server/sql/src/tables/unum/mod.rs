@@ -20,7 +20,7 @@ pub const TABLES: &[&SystemTable] = &entry::tables::<{ ENTRIES.len() }>(&[ENTRIE
 
 /// The registry entries of this module's tables.
 pub(super) const ENTRIES: &[Entry] = &[
-    Entry::streamed(&nodes::TABLE, nodes::rows),
+    Entry::projected(&nodes::TABLE, nodes::rows),
     Entry::small(&replicas::TABLE),
     Entry::small(&alarms::TABLE),
     Entry::small(&tables::TABLE),

@@ -10,7 +10,6 @@ typed_rows! {
     const COLUMNS;
     pub(crate) fn row(node: &Node) {
         let description = &node.description;
-        let labels = serde_json::to_string(&description.labels).expect("a map of strings is JSON");
     }
     "node_type": Text, "Node type" => description.key.node_type.as_str();
     "id": Text, "Node ID, unique within the node type" => description.key.id.as_str();
@@ -19,11 +18,12 @@ typed_rows! {
     "ttl_ms": UInt64, "Time without a push after which the node becomes stale" => description.ttl_ms;
     "ip": Text, "Address reported by the node" => description.ip.as_str();
     "version": Text, "Software version reported by the node" => description.version.as_str();
-    "labels": Text, "Node labels as JSON" => labels;
+    "labels": Text, "Node labels as JSON" => serde_json::to_string(&description.labels).expect("a map of strings is JSON");
     "epoch": UInt64, "Epoch of the node's publisher" => node.epoch;
     "sequence": UInt64, "Sequence number of the last applied push in this epoch" => node.sequence;
     "received_at": Timestamp, "Time at which the leader received the last push (leader clock)" => node.received_at_us;
     "revision": UInt64, "Revision of the last push" => node.revision;
+    fn cell;
 }
 
 /// One row per node, ordered by type and ID.
@@ -33,9 +33,9 @@ pub static TABLE: SystemTable = SystemTable {
     comment: "All nodes in the catalog",
     columns: COLUMNS,
     reads: Reads::Nodes,
-    rows: |view| rows(view).collect(),
+    rows: |view| view.state.nodes.values().map(|node| row(node)).collect(),
 };
 
-pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
-    Box::new(view.state.nodes.values().map(|node| row(node)))
+pub(crate) fn rows<'a>(view: &'a ReadContext, columns: &'a [usize]) -> RowIter<'a> {
+    Box::new(view.state.nodes.values().map(|node| columns.iter().map(|position| cell(*position, node)).collect()))
 }
