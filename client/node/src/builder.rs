@@ -46,6 +46,7 @@ pub struct NodeBuilder {
     certs: Option<PathBuf>,
     login: Option<(String, String)>,
     removes_node: bool,
+    ignores_pace: bool,
     stop_timeout: Duration,
 }
 
@@ -73,6 +74,7 @@ impl NodeBuilder {
             certs: None,
             login: None,
             removes_node: false,
+            ignores_pace: false,
             stop_timeout: STOP_TIMEOUT_DEFAULT,
         }
     }
@@ -164,6 +166,12 @@ impl NodeBuilder {
         Self { interval, ..self }
     }
 
+    /// Keeps the interval even while an overloaded cluster asks its nodes to push less often. Use it only for the few
+    /// nodes whose rows must stay fresh, because the others then slow down further.
+    pub fn ignore_pace(self) -> Self {
+        Self { ignores_pace: true, ..self }
+    }
+
     /// Adds a label, which `nodes.labels` shows. You can add 62, because up to two of a node's 64 labels are internal.
     pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.labels.insert(name.into(), value.into());
@@ -205,7 +213,7 @@ impl NodeBuilder {
     /// [`Error::Refused`] if an endpoint, name, row type, setting or option is invalid, a table has the name of a
     /// built-in one, the certificates cannot be loaded, or no thread can be started.
     pub fn start(self) -> Result<Node, Error> {
-        let Self { interval, stop_timeout, removes_node, mut labels, version, settings, .. } = self;
+        let Self { interval, stop_timeout, removes_node, ignores_pace, mut labels, version, settings, .. } = self;
         if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
             let remedy = format!("use {INTERVAL_MIN:?} to {INTERVAL_MAX:?}");
             return Err(Invalid::new(format!("the interval {interval:?} is out of range"), remedy).into());
@@ -244,7 +252,8 @@ impl NodeBuilder {
         }
         let settings_file =
             self.settings_file.map(|path| SettingsFile { path, node_type: node.key.node_type.to_string() });
-        let options = Options { settings_file, client, certificates, node, interval, stop_timeout, removes_node };
+        let options =
+            Options { settings_file, client, certificates, node, interval, stop_timeout, removes_node, ignores_pace };
         let has_settings = !settings.is_empty();
         Ok(Node { has_settings, shared: runner::spawn(options, tables, settings)?, stop_timeout })
     }

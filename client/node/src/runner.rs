@@ -56,6 +56,7 @@ pub(crate) struct Options {
     pub(crate) interval: Duration,
     pub(crate) stop_timeout: Duration,
     pub(crate) removes_node: bool,
+    pub(crate) ignores_pace: bool,
     pub(crate) settings_file: Option<SettingsFile>,
 }
 
@@ -113,6 +114,7 @@ impl Connection {
         let client = options.client.clone().build()?;
         let publisher = client.publisher(options.node.clone()).with_instance(OwnInstance::of_id(instance_id)?);
         let publisher = publisher.with_lease_remedy(LEASE_REMEDY.to_owned()).with_backoff_limit(options.interval);
+        let publisher = if options.ignores_pace { publisher.ignoring_pace() } else { publisher };
         shared.set_client(client.clone());
         let mut discovery = JoinSet::new();
         discovery.spawn(discover_endpoints(client, options.interval));
@@ -207,6 +209,7 @@ impl Runner {
             schedule.advance(started);
             self.connection.publisher.set_urgent(urgency == Urgency::Immediate);
             let pushed = self.push().await;
+            schedule.set_pace(self.connection.publisher.pace());
             let result = pushed.as_ref().map(|(revision, _)| *revision).map_err(Error::clone);
             report(&self.shared, &self.options.node.key, |status| match pushed {
                 Ok((revision, table_errors)) => {

@@ -36,8 +36,6 @@ struct Failures {
     since: Instant,
     rounds: u32,
     retry_at: Instant,
-    /// Whether the latest round of background work reached no replica.
-    is_outage: bool,
 }
 
 impl Backoff {
@@ -65,6 +63,13 @@ impl Backoff {
         self.failures = None;
     }
 
+    /// Like [`Backoff::retry_at`], for periodic work under this `pace`. Its pause is at most the limit times the pace,
+    /// and grows with the time since the first failure.
+    pub(crate) fn paced_retry_at(&self, now: Instant, pace: f64) -> Option<Instant> {
+        let Failures { since, retry_at, .. } = self.recent_failures(now)?;
+        Some(retry_at + self.limit.mul_f64(pace - 1.0).min(retry_at - since))
+    }
+
     /// When the latest pause ends, or `None` if the failures are over.
     pub(crate) fn retry_at(&self, now: Instant) -> Option<Instant> {
         self.recent_failures(now).map(|failures| failures.retry_at)
@@ -80,19 +85,15 @@ impl Backoff {
         !self.is_interactive
     }
 
-    /// Whether the latest round reached no replica, and a call with this `timeout` has time for several more.
-    pub(crate) fn is_in_outage(&self, now: Instant, timeout: Duration) -> bool {
-        self.recent_failures(now).is_some_and(|failures| failures.is_outage) && self.limit < timeout
+    /// Whether background work is failing, and a call with this `timeout` has time for several more rounds.
+    pub(crate) fn has_time_for_rounds(&self, now: Instant, timeout: Duration) -> bool {
+        self.is_background() && self.recent_failures(now).is_some() && self.limit < timeout
     }
 
     /// Like [`Backoff::fail`], for a round that reached no replica. Short pauses serve an election, not a restart.
     pub(crate) fn fail_unreached(&mut self, began: Instant, now: Instant, delay: Duration) -> Instant {
-        if self.is_interactive {
-            return self.fail(began, now, Duration::ZERO);
-        }
-        let retry_at = self.fail(began, now, delay.min(QUICK_PERIOD).min(self.limit));
-        self.failures.iter_mut().for_each(|failures| failures.is_outage = true);
-        retry_at
+        let delay = if self.is_interactive { Duration::ZERO } else { delay.min(QUICK_PERIOD).min(self.limit) };
+        self.fail(began, now, delay)
     }
 
     /// Whether the round after the current one should avoid an overloaded replica.
@@ -112,7 +113,7 @@ impl Backoff {
         // Clients that were refused together must not return together.
         let delay = delay.min(PAUSE_MAX).mul_f64(rand::random_range(1.0..1.5));
         let retry_at = now + pause.max(delay);
-        self.failures = Some(Failures { since, rounds: rounds + 1, retry_at, is_outage: false });
+        self.failures = Some(Failures { since, rounds: rounds + 1, retry_at });
         retry_at
     }
 }
@@ -164,6 +165,17 @@ mod tests {
         assert!(pauses.iter().all(|pause| (2000..=3000).contains(&pause.as_millis())), "{pauses:?}");
         assert!(pauses.iter().any(|pause| *pause != pauses[0]));
         assert!(pause(Duration::MAX) <= 90 * SECOND);
+    }
+
+    #[test]
+    fn pace_lengthens_a_pause_by_at_most_the_time_since_the_first_failure() {
+        for (lasted, extra_s) in [(20, 5..=5), (2, 3..=4)] {
+            let (mut backoff, start) = (Backoff::up_to(5 * SECOND), Instant::now());
+            let now = start + lasted * SECOND;
+            let retry_at = backoff.fail(start, now, Duration::ZERO);
+            assert_eq!(backoff.paced_retry_at(now, 1.0), Some(retry_at));
+            assert!(extra_s.contains(&(backoff.paced_retry_at(now, 2.0).unwrap() - retry_at).as_secs()));
+        }
     }
 
     #[test]

@@ -34,6 +34,8 @@ mod error_code;
 pub mod export;
 pub mod kill;
 #[doc(hidden)]
+pub mod link;
+#[doc(hidden)]
 pub mod live;
 mod mapping;
 #[cfg(feature = "full")]

@@ -13,6 +13,7 @@ use unum_proto::pki::tls::Certificates;
 use crate::Error;
 use crate::attempt::{Attempt, NO_TIME, Time};
 use crate::backoff::Backoff;
+use crate::link::Link;
 use crate::transport::{Endpoint, Endpoints, explain_wrong_port};
 
 /// With several endpoints, an attempt gets the remaining time divided by this, which leaves time for failover.
@@ -71,7 +72,7 @@ where
     match &mut result {
         Err(Error::Unreachable { last, .. } | Error::Deadline { last, .. } | Error::OutcomeUnknown { last, .. }) => {
             // A fleet must not probe a slow cluster, nor after each push of an outage. A wrong port fails at once.
-            if is_first_failure && !endpoints.has_timed_out() {
+            if is_first_failure && !endpoints.with_link(|link| link.is_slow()) {
                 let explained = explain_wrong_port(&endpoints.all(), std::mem::take(last));
                 *last = explained.await;
             }
@@ -108,7 +109,8 @@ where
         call.check_certificates()?;
         let mut round = Round::default();
         let began = Instant::now();
-        let tries_majority = backoff.is_in_outage(began, timeout);
+        let tries_majority =
+            backoff.has_time_for_rounds(began, timeout) && endpoints.with_link(|link| link.is_unreachable());
         for number in 0..endpoints.len() {
             let attempted_at = Instant::now();
             let rest = call.deadline.saturating_duration_since(attempted_at);
@@ -139,7 +141,7 @@ where
                     (!leaves, leaves)
                 }
                 Attempt::Overloaded { retry_after, .. } if can_wait(*retry_after) => {
-                    endpoints.overloaded();
+                    endpoints.with_link(Link::overloaded);
                     kept.clear();
                     (true, backoff.leaves_overloaded_replica())
                 }
@@ -164,11 +166,9 @@ where
             _ if round.has_reached => backoff.fail(began, now, round.busy_for),
             // Retrying cannot help when only replicas of another cluster or version respond.
             Some(error) => return Err(if call.unknown { call.give_up() } else { error }),
-            None => {
-                endpoints.expect_slow_replies(backoff.is_background());
-                backoff.fail_unreached(began, now, timeout / UNREACHED_PAUSES_MIN)
-            }
+            None => backoff.fail_unreached(began, now, timeout / UNREACHED_PAUSES_MIN),
         };
+        endpoints.round_failed(round.has_reached, backoff.is_background());
         let last_round = last_round.filter(|at| at.saturating_duration_since(now) > round.busy_for);
         sleep_until(retry_at.min(last_round.unwrap_or(call.deadline))).await;
     }
@@ -222,7 +222,7 @@ impl<'a> Call<'a> {
 
     fn time_of_attempt(&self, rest: Duration, backoff: &Backoff) -> Time {
         let share = match backoff.is_background() {
-            true if self.endpoints.may_leave_silent_replica() => rest.min(self.patience()),
+            true if self.endpoints.with_link(|link| link.may_leave_early()) => rest.min(self.patience()),
             true => rest,
             false if self.endpoints.len() == 1 => rest,
             false => rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)),

@@ -1,7 +1,8 @@
 //! The times of a node's periodic pushes.
 //!
 //! Nodes that start together must not stay in step, so each moves its schedule forward by a random offset. Afterwards
-//! the schedule is fixed, so that neither an outage nor a fleet-wide `SET CONFIG` aligns the nodes again.
+//! the schedule is fixed, so that neither an outage nor a fleet-wide `SET CONFIG` aligns the nodes again. Under
+//! overload a node keeps its schedule too, and skips rounds.
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ const OFFSET_MAX: Duration = Duration::from_secs(30);
 const STEPS: u32 = 2;
 
 /// Keeps the arithmetic from overflowing.
+const PACE_MAX: f64 = 128.0;
 const INTERVAL_MIN: Duration = Duration::from_millis(1);
 const INTERVAL_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -28,33 +30,52 @@ impl Offset {
     }
 }
 
-/// A periodic schedule. Two rounds are at most one interval apart, and at least half of one unless the first was late.
+/// A periodic schedule. At a pace of 1, two rounds are at most one interval apart, and at least half of one unless the
+/// first was late.
 #[derive(Debug, Clone)]
 pub struct Schedule {
     interval: Duration,
     /// By how much each of the next `steps` gaps is shortened.
     step: Duration,
     steps: u32,
+    /// When the next round would be due at a pace of 1.
     due: Instant,
+    pace: f64,
+    /// The fraction of a round that earlier paces have left to skip. It starts with the offset, so that nodes skip
+    /// different rounds.
+    carry: f64,
 }
 
 impl Schedule {
     /// The first round is due at `now`.
     pub fn new(interval: Duration, Offset(offset): Offset, now: Instant) -> Self {
         let interval = interval.clamp(INTERVAL_MIN, INTERVAL_MAX);
-        Self { interval, step: remainder(offset, interval) / STEPS, steps: STEPS, due: now }
+        let carry = offset.div_duration_f64(OFFSET_MAX).fract();
+        Self { interval, step: remainder(offset, interval) / STEPS, steps: STEPS, due: now, pace: 1.0, carry }
     }
 
     /// When the next round is due.
     pub fn due(&self) -> Instant {
-        self.due
+        self.due + self.interval.mul_f64(self.rounds_to_skip().floor())
+    }
+
+    /// Lengthens the gaps by this factor on average, starting with the current one.
+    pub fn set_pace(&mut self, pace: f64) {
+        self.pace = pace.clamp(1.0, PACE_MAX);
+    }
+
+    fn rounds_to_skip(&self) -> f64 {
+        let is_first_round = self.steps == STEPS;
+        self.carry + if is_first_round { 0.0 } else { self.pace - 1.0 }
     }
 
     /// Records that a round starts. An early one changes nothing, and a late one replaces all that were missed.
     pub fn advance(&mut self, now: Instant) {
-        if now < self.due {
+        if now < self.due() {
             return;
         }
+        self.due = self.due();
+        self.carry = self.rounds_to_skip().fract();
         self.due += if self.steps > 0 { self.interval - self.step } else { self.interval };
         self.steps = self.steps.saturating_sub(1);
         if self.due <= now {
@@ -81,6 +102,20 @@ mod tests {
             schedule.advance(start + round_s * SECOND);
             assert_eq!(schedule.due() - start, due_s * SECOND, "after the round at {round_s} s");
         }
+    }
+
+    #[test]
+    fn pace_skips_whole_rounds_and_can_end_within_a_gap() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(10 * SECOND, Offset(Duration::ZERO), start);
+        schedule.advance(start);
+        schedule.set_pace(2.5);
+        for due_s in [20, 50, 70, 100] {
+            assert_eq!(schedule.due() - start, due_s * SECOND);
+            schedule.advance(schedule.due());
+        }
+        schedule.set_pace(1.0);
+        assert_eq!(schedule.due() - start, 110 * SECOND);
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub struct Feeder {
     /// The same for all feeds of a node, so that they keep sharing pushes.
     offset: Offset,
     again: watch::Receiver<u64>,
+    /// The publisher's pace after its last push.
+    pace: watch::Sender<f64>,
 }
 
 /// Asks all feeds of a node to read again at once.
@@ -37,8 +39,13 @@ pub struct RefreshTrigger(watch::Sender<u64>);
 /// Creates the channel from the feeds to their node.
 pub(super) fn feeds(again: &RefreshTrigger) -> (Feeder, Deliveries) {
     let ((deliveries, queue), schedule) = (mpsc::channel(QUEUED_MAX), Schedule::default());
-    let feeder =
-        Feeder { deliveries, schedule: schedule.clone(), offset: Offset::random(), again: again.0.subscribe() };
+    let feeder = Feeder {
+        deliveries,
+        schedule: schedule.clone(),
+        offset: Offset::random(),
+        again: again.0.subscribe(),
+        pace: watch::Sender::new(1.0),
+    };
     (feeder, Deliveries::new(queue, schedule))
 }
 
@@ -75,6 +82,11 @@ impl Feeder {
         Rounds { interval, times: self.times_from_now(interval), due: self.schedule.add(), feeder }
     }
 
+    /// Lengthens the intervals of all the node's feeds by this factor.
+    pub(super) fn set_pace(&self, pace: f64) {
+        self.pace.send_if_modified(|current| std::mem::replace(current, pace) != pace);
+    }
+
     /// Waits for `pause` or a refresh request, and returns whether it was the request.
     pub(super) async fn pause(&mut self, pause: Duration) -> bool {
         tokio::select! {
@@ -106,11 +118,19 @@ impl Rounds {
 
     /// Waits until the next collection is due.
     pub async fn next(&mut self) {
-        self.due.set(Some(self.times.due().into_std()));
-        tokio::select! {
-            () = tokio::time::sleep_until(self.times.due()) => {}
-            // An error means that the node is stopping, which also aborts this feed.
-            Ok(()) = self.feeder.again.changed() => self.times = self.feeder.times_from_now(self.interval),
+        let mut pace = self.feeder.pace.subscribe();
+        loop {
+            self.times.set_pace(*pace.borrow_and_update());
+            self.due.set(Some(self.times.due().into_std()));
+            tokio::select! {
+                () = tokio::time::sleep_until(self.times.due()) => break,
+                // An error means that the node is stopping, which also aborts this feed.
+                Ok(()) = self.feeder.again.changed() => {
+                    self.times = self.feeder.times_from_now(self.interval);
+                    break;
+                }
+                Ok(()) = pace.changed() => {}
+            }
         }
         self.times.advance(tokio::time::Instant::now());
         self.due.set(Some(Instant::now()));
@@ -120,5 +140,27 @@ impl Rounds {
     pub async fn push(&self, news: FeedUpdate) -> bool {
         let hold = HOLD_MAX.min(self.interval / HOLDS_PER_INTERVAL);
         self.feeder.deliver(news, Some(self.due.clone()), hold).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn pace_delays_the_next_round_until_it_ends_but_not_the_first() {
+        let again = RefreshTrigger::default();
+        let (feeder, _deliveries) = feeds(&again);
+        let mut rounds = feeder.rounds(Duration::from_secs(3600));
+        feeder.set_pace(5.0);
+        tokio::time::timeout(Duration::from_secs(60), rounds.next()).await.unwrap();
+        for (pace, hours) in [(5.0, 4.9..=5.0), (1.0, 0.9..=1.0)] {
+            feeder.set_pace(pace);
+            assert!(rounds.next().now_or_never().is_none());
+            let gap = rounds.times.due() - tokio::time::Instant::now();
+            assert!(hours.contains(&(gap.as_secs_f64() / 3600.0)), "{gap:?}");
+        }
     }
 }

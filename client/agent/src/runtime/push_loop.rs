@@ -172,6 +172,7 @@ impl Node {
                 self.feed(task(&self.publisher));
             }
             let pushed = is_ours && self.push(news).await?;
+            self.feeder.set_pace(self.publisher.pace());
             for reply in replies {
                 // The feed may have stopped.
                 let _ = reply.send(pushed);

@@ -9,7 +9,7 @@ use unum_proto::model::{ConfigOutcome, NodeKey, ReportDetails};
 
 use super::reporter::Reporter;
 use super::subscriber::{Apply, Confirmations, Subscriber};
-use super::transactions::{Contact, Reverter, SharedHandler};
+use super::transactions::{ConfirmWithin, Contact, Reverter, SharedHandler};
 use super::{ConfigTransactions, ConfigUpdate, InMemory};
 use crate::backoff::Backoff;
 use crate::session::Session;
@@ -44,10 +44,10 @@ impl Subscription {
         timeout: Duration,
         backoff: &Backoff,
         handler: H,
-        (mut contact, session): (Contact, Session),
+        (mut contact, session, confirm_within): (Contact, Session, ConfirmWithin),
     ) -> Self {
         let reporter = Reporter { endpoints, node, timeout, backoff: backoff.fresh() };
-        let (shared, listed) = (Arc::new(SharedHandler::new(handler)), watch::Sender::new(None));
+        let (shared, listed) = (Arc::new(SharedHandler::new(handler, confirm_within)), watch::Sender::new(None));
         let reverter = Reverter::new(Arc::clone(&shared), reporter.clone(), contact.clone(), listed.subscribe());
         let apply: Apply = Arc::new(move |updates| {
             let shared = Arc::clone(&shared);

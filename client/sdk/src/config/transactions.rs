@@ -71,6 +71,9 @@ impl UnconfirmedChange {
 /// When a publisher's last push was acknowledged; `None` before the first.
 pub(super) type Contact = watch::Receiver<Option<Instant>>;
 
+/// Tells the publisher the shortest `confirm_within` of the unconfirmed changes, which limits its pace.
+pub(super) type ConfirmWithin = watch::Sender<Option<Duration>>;
+
 /// The unconfirmed changes of the stream's last message; `None` before the first.
 pub(super) type Listed = Option<Vec<ChangeId>>;
 
@@ -80,13 +83,14 @@ pub(super) struct SharedHandler<H> {
     /// The attempt number of each change's last revert. Whoever calls the handler holds this lock.
     reverts: Mutex<HashMap<ChangeId, u32>>,
     applied: Notify,
+    confirm_within: ConfirmWithin,
 }
 
 impl<H: ConfigTransactions> SharedHandler<H> {
-    pub(super) fn new(handler: H) -> Self {
+    pub(super) fn new(handler: H, confirm_within: ConfirmWithin) -> Self {
         let expired = handler.unconfirmed().into_iter().filter(|record| record.is_expired);
         let reverts = Mutex::new(expired.map(|record| (record.change, record.revert_attempt())).collect());
-        Self { handler, reverts, applied: Notify::new() }
+        Self { handler, reverts, applied: Notify::new(), confirm_within }
     }
 
     pub(super) async fn apply(&self, updates: Vec<ConfigUpdate>) -> Vec<(ConfigOutcome, ReportDetails)> {
@@ -100,6 +104,9 @@ impl<H: ConfigTransactions> SharedHandler<H> {
             details.is_deferred = true;
             return vec![(ConfigOutcome::Failed("the node is reverting the value".into()), details); updates.len()];
         }
+        // The handler pushes its settings, and that push already sets the next gap.
+        let limits = updates.iter().filter_map(|update| update.confirm_within);
+        self.confirm_within.send_modify(|shortest| *shortest = limits.chain(*shortest).min());
         self.applied.notify_one();
         self.handler.apply(updates).await
     }
@@ -152,6 +159,7 @@ impl<H: ConfigTransactions> Reverter<H> {
         let shared = Arc::clone(&self.shared);
         let mut reverts = shared.reverts.lock().await;
         let records = shared.handler.unconfirmed();
+        shared.confirm_within.send_replace(records.iter().map(|record| record.confirm_within).min());
         self.finished.retain(|id, _| records.iter().any(|record| (record.change, record.revert_attempt()) == *id));
         for record in &records {
             let (change, attempt) = (record.change, record.revert_attempt());

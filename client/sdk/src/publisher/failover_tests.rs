@@ -1,6 +1,6 @@
 //! A publisher's attempts and connections against scripted replicas.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -37,6 +37,7 @@ struct Replica {
     mode: Arc<Mutex<Mode>>,
     /// When each registration or push arrived.
     attempts: Arc<Mutex<Vec<Instant>>>,
+    pace_percent: Arc<AtomicU32>,
     watches: Arc<AtomicUsize>,
     accepted: Arc<AtomicUsize>,
     open: Arc<AtomicUsize>,
@@ -114,7 +115,8 @@ impl Ingest for Replica {
                 replica.attempt().await?;
                 let outcome =
                     PushOutcome::Accepted { revision: 1, duplicate: false, refused: Vec::new(), notes: Vec::new() };
-                Ok::<_, Status>(wire::PushReply::new(sequence, Ok(outcome)))
+                let pace_percent = replica.pace_percent.load(Ordering::SeqCst);
+                Ok::<_, Status>(wire::PushReply { pace_percent, ..wire::PushReply::new(sequence, Ok(outcome)) })
             }
         };
         Ok(Response::new(request.into_inner().then(reply).boxed()))
@@ -239,6 +241,23 @@ async fn push_without_time_for_the_delay_leaves_an_overloaded_replica_at_once() 
 
     publisher(&client.with_timeout(Duration::from_secs(1)), "b").register().await.unwrap();
     assert_eq!(replicas[first].take_attempts().len(), 1);
+}
+
+#[tokio::test]
+async fn pace_follows_the_latest_reply_unless_the_node_ignores_it_or_must_confirm_a_change() {
+    let (replicas, client) = cluster(1, TIMEOUT).await;
+    let [mut paced, mut ignoring, mut confirming] = ["a", "b", "c"].map(|id| publisher(&client, id));
+    ignoring = ignoring.ignoring_pace();
+    // Half of this time is six intervals of the default TTL.
+    confirming.confirm_within.send_replace(Some(Duration::from_secs(60)));
+    for (percent, expected, confirming_max) in [(0, 1.0..=1.0, 1.0), (1_500, 8.0..=15.0, 5.0), (100, 1.0..=1.0, 1.0)] {
+        replicas[0].pace_percent.store(percent, Ordering::SeqCst);
+        for publisher in [&mut paced, &mut ignoring, &mut confirming] {
+            publisher.push(Vec::new()).await.unwrap();
+        }
+        assert!(expected.contains(&paced.pace()), "{percent}%: {}", paced.pace());
+        assert_eq!([ignoring.pace(), confirming.pace()], [1.0, confirming_max]);
+    }
 }
 
 #[tokio::test]

@@ -94,6 +94,11 @@ pub struct Publisher {
     stream: Mutex<Option<PublishStream>>,
     /// When the last push was acknowledged.
     contact: watch::Sender<Option<Instant>>,
+    /// The shortest time without contact after which the node would revert a change.
+    confirm_within: watch::Sender<Option<Duration>>,
+    /// The factor for the gap after the last call.
+    pace: f64,
+    ignores_pace: bool,
 }
 
 impl Publisher {
@@ -118,6 +123,9 @@ impl Publisher {
             timeout,
             stream: Mutex::new(None),
             contact: watch::Sender::new(None),
+            confirm_within: watch::Sender::new(None),
+            pace: 1.0,
+            ignores_pace: false,
         }
     }
 
@@ -154,10 +162,36 @@ impl Publisher {
         Self { backoff: Backoff::interactive(), ..self }
     }
 
-    /// When the pause after a failed call ends, for a program that collects its rows only then.
+    /// Makes [`Publisher::pace`] return 1.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ignoring_pace(self) -> Self {
+        Self { ignores_pace: true, ..self }
+    }
+
+    /// When the pause after a failed call ends, for a program that collects its rows only then. It follows the pace.
     #[doc(hidden)]
     pub fn retry_at(&self) -> Option<Instant> {
-        self.backoff.retry_at(Instant::now())
+        self.backoff.paced_retry_at(Instant::now(), self.pace())
+    }
+
+    /// The factor by which a program should lengthen the time until its next periodic push. Read it after each push,
+    /// whether that succeeded or not.
+    ///
+    /// It is 1 unless the cluster is overloaded. It then varies from push to push, which keeps the nodes spread out. The
+    /// cluster extends the node's TTL accordingly, and the publisher itself delays no push.
+    pub fn pace(&self) -> f64 {
+        let Some(confirm_within) = *self.confirm_within.borrow() else { return self.pace };
+        let interval = Duration::from_millis(self.node.ttl_ms.into()) / PUSHES_PER_TTL;
+        // A schedule may round the gap up to whole intervals.
+        let pace_max = (confirm_within / 2).div_duration_f64(interval) - 1.0;
+        self.pace.min(pace_max).max(1.0)
+    }
+
+    fn draw_pace(&mut self) {
+        if !self.ignores_pace {
+            self.pace = self.endpoints.with_link(|link| link.gap_factor(Instant::now(), rand::random()));
+        }
     }
 
     /// Returns the node's description.
@@ -318,8 +352,10 @@ impl Publisher {
         evidence.ip.clone_from(&self.node.ip);
         let instance = Instance::new(self.instance.instance.id(), evidence)?;
         let wanted = Registration { node: self.node.key.clone(), instance, take_over: self.take_over, after: None };
-        let (epoch, level) =
-            registration::register(&self.endpoints, &mut self.backoff, &wanted, &self.lease_remedy, deadline).await?;
+        let registered =
+            registration::register(&self.endpoints, &mut self.backoff, &wanted, &self.lease_remedy, deadline).await;
+        self.draw_pace();
+        let (epoch, level) = registered?;
         (self.epoch, self.sequence, self.has_lost_lease) = (Some(epoch), 0, false);
         // A replica before version 0.4.0 reports its level only for pushes.
         self.feature_level = self.feature_level.max(level);

@@ -12,7 +12,7 @@ use super::{Ack, Publisher, parts};
 use crate::attempt::{Attempt, Time};
 use crate::config::remove_facts;
 use crate::retry::Repeat;
-use crate::transport::{Endpoint, PublishStream, no_answer};
+use crate::transport::{Endpoint, Endpoints, PublishStream, no_answer};
 use crate::{Error, retry};
 
 /// The message that makes a set of tables visible.
@@ -141,10 +141,10 @@ impl Publisher {
     /// Sends `message`, retrying until it is accepted or rejected or `deadline` passes. Returns `None` if the catalog
     /// lacks the base rows that the message refers to.
     pub(super) async fn send_until(&mut self, message: &DeltaPush, deadline: Instant) -> Result<Option<Ack>, Error> {
-        let stream = &self.stream;
+        let (stream, endpoints) = (&self.stream, &self.endpoints);
         let attempt = |endpoint: Endpoint, Time { share: time, .. }: Time| async move {
             let mut stream = stream.lock().await;
-            match send(&mut stream, &endpoint, message, time).await? {
+            match send(&mut stream, endpoints, &endpoint, message, time).await? {
                 PushOutcome::Accepted { revision, duplicate, refused, notes } => {
                     Ok(Some(Ack { revision, duplicate, refused, notes }))
                 }
@@ -154,6 +154,7 @@ impl Publisher {
         };
         let time = deadline.saturating_duration_since(Instant::now());
         let sent = retry::with_backoff(&self.endpoints, time, Repeat::Idempotent, &mut self.backoff, attempt).await;
+        self.draw_pace();
         if let Some(stream) = self.stream.get_mut() {
             self.feature_level = stream.feature_level;
             self.has_lost_lease |= std::mem::take(&mut stream.has_lost_lease);
@@ -178,6 +179,7 @@ fn rows_requested_again() -> Error {
 /// failure nor a cancelled call leaves a reply for the next push.
 async fn send(
     stream: &mut Option<PublishStream>,
+    endpoints: &Endpoints,
     endpoint: &Endpoint,
     push: &DeltaPush,
     time: Duration,
@@ -192,7 +194,7 @@ async fn send(
             .await
             .map_err(|_| Attempt::Retry(late()))??,
     };
-    let outcome = timeout_at(deadline, open.push(push)).await.map_err(|_| Attempt::Unknown(late()))??;
+    let outcome = timeout_at(deadline, open.push(push, endpoints)).await.map_err(|_| Attempt::Unknown(late()))??;
     *stream = Some(open);
     Ok(outcome)
 }

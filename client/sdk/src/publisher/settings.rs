@@ -73,7 +73,7 @@ impl Publisher {
     #[must_use = "dropping it ends the subscription"]
     pub fn on_config_transactions<H: ConfigTransactions>(&self, handler: H) -> Subscription {
         let (endpoints, node) = (self.endpoints.clone(), self.node.key.clone());
-        let pushes = (self.contact.subscribe(), self.session.clone());
+        let pushes = (self.contact.subscribe(), self.session.clone(), self.confirm_within.clone());
         Subscription::start_transactions(endpoints, node, self.timeout, &self.backoff, handler, pushes)
     }
 

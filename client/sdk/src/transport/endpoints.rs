@@ -21,8 +21,8 @@ use super::channel::{Channel, PinnedCluster, SeenCluster, lock};
 use super::dialer::{Dialer, Keepalive};
 use super::option_names::OptionNames;
 use super::shared_pushes::SharedPushes;
-use super::silence::Silence;
 use crate::Error;
+use crate::link::Link;
 
 /// The maximum number of publishers that share a connection. This allows four HTTP/2 streams per publisher (pushes,
 /// configuration, kill requests, and registration or reports), and leaves 64 streams for queries.
@@ -110,7 +110,7 @@ struct Position {
     endpoint: Option<Endpoint>,
     /// Whether a call has succeeded at `endpoint` since it became the current one.
     is_confirmed: bool,
-    silence: Silence,
+    link: Link,
 }
 
 impl Position {
@@ -122,7 +122,7 @@ impl Position {
 impl Cursor {
     fn new(index: usize, connections: Connections, keepalive: Keepalive) -> Arc<Self> {
         let position =
-            Mutex::new(Position { index, endpoint: None, is_confirmed: false, silence: Silence::new(keepalive.ttl()) });
+            Mutex::new(Position { index, endpoint: None, is_confirmed: false, link: Link::new(keepalive.ttl()) });
         Arc::new(Self { position, connections, keepalive, recoveries: watch::Sender::new(()) })
     }
 }
@@ -270,19 +270,19 @@ impl Endpoints {
         if position.is_at(failed) {
             position.index = (position.index + 1) % self.len();
             position.endpoint = None;
-            position.silence.moved();
+            position.link.moved();
         }
     }
 
-    /// Whether background work should keep part of a call's time for another replica.
-    pub(crate) fn may_leave_silent_replica(&self) -> bool {
-        lock(&self.cursor.position).silence.may_leave_early(self.len(), Instant::now())
+    /// Reads or changes what the users of this connection know of the cluster's health.
+    pub(crate) fn with_link<T>(&self, access: impl FnOnce(&mut Link) -> T) -> T {
+        access(&mut lock(&self.cursor.position).link)
     }
 
     /// Records that `endpoint` has not answered a request that was `sent` then, and returns whether to leave it.
     pub(crate) fn timed_out(&self, endpoint: &Endpoint, sent: Instant) -> bool {
         let mut position = lock(&self.cursor.position);
-        let leaves = !position.is_at(endpoint) || position.silence.timed_out(self.len(), sent, Instant::now());
+        let leaves = !position.is_at(endpoint) || position.link.timed_out(self.len(), sent, Instant::now());
         if leaves {
             // A stream may keep the connection open. Behind a proxy, a new one can lead to another replica.
             lock(&self.cursor.connections).retain(|used| used.as_ptr() != Arc::as_ptr(endpoint));
@@ -290,21 +290,11 @@ impl Endpoints {
         leaves
     }
 
-    /// Whether background work has timed out since the last success.
-    pub(crate) fn has_timed_out(&self) -> bool {
-        lock(&self.cursor.position).silence.has_timed_out
-    }
-
-    /// Records that the current replica has refused a request because of overload.
-    pub(crate) fn overloaded(&self) {
-        lock(&self.cursor.position).silence.overloaded();
-    }
-
-    /// Records an outage. A cluster that has restarted is slow, because all its nodes reconnect. Background work
-    /// then also waits for slow TLS handshakes.
-    pub(crate) fn expect_slow_replies(&self, is_background: bool) {
-        self.pool.is_patient.fetch_or(is_background, Ordering::Relaxed);
-        lock(&self.cursor.position).silence.blame_cluster();
+    /// Records the end of a failed round. After one of background work that reached no replica, new connections wait
+    /// for slow TLS handshakes.
+    pub(crate) fn round_failed(&self, has_reached: bool, is_background: bool) {
+        self.pool.is_patient.fetch_or(is_background && !has_reached, Ordering::Relaxed);
+        self.with_link(|link| link.round_failed(has_reached));
     }
 
     /// Records that a call has succeeded at `endpoint`, in an attempt that `took` this long.
@@ -315,7 +305,7 @@ impl Endpoints {
         if !position.is_at(endpoint) {
             return;
         }
-        position.silence.answered(took, Instant::now());
+        position.link.answered(took, Instant::now());
         if !std::mem::replace(&mut position.is_confirmed, true) {
             self.cursor.recoveries.send_replace(());
         }

@@ -35,7 +35,6 @@ mod raw_result;
 mod replies;
 mod request_size;
 mod shared_pushes;
-mod silence;
 mod status;
 mod tables;
 #[cfg(feature = "full")]

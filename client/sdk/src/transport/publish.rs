@@ -11,9 +11,9 @@ use unum_proto::model::{
 };
 use unum_proto::wire;
 
-use super::Endpoint;
 use super::shared_pushes::{Participant, client};
 use super::status::{late, to_attempt};
+use super::{Endpoint, Endpoints};
 use crate::Error;
 use crate::attempt::Attempt;
 
@@ -110,8 +110,8 @@ impl PublishStream {
             && (1..=SHARED_BYTES_MAX).contains(&deltas.iter().map(TableDelta::bytes_at_most).sum())
     }
 
-    /// Sends one push and reads its reply.
-    pub(crate) async fn push(&mut self, push: &DeltaPush) -> Result<PushOutcome, Attempt> {
+    /// Sends one push and reads its reply, whose pace `endpoints` record.
+    pub(crate) async fn push(&mut self, push: &DeltaPush, endpoints: &Endpoints) -> Result<PushOutcome, Attempt> {
         let addr = &self.endpoint.addr;
         let mut message = self.schemas.delta_push(push);
         message.compress_deltas();
@@ -131,6 +131,7 @@ impl PublishStream {
             return Err(Attempt::Final(Error::Protocol(what)));
         }
         self.feature_level = FeatureLevel::new(reply.feature_level);
+        endpoints.with_link(|link| link.set_pace(f64::from(reply.pace_percent) / 100.0));
         self.has_lost_lease =
             matches!(&reply.result, Some(wire::push_reply::Result::Refused(refused)) if refused.lease_lost);
         match reply.into_result().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))? {

@@ -323,7 +323,7 @@ impl wire::PushReply {
                 Reply::Unavailable(wire::PushUnavailable { message, retry_after_ms, reason })
             }
         };
-        Self { sequence, result: Some(result), feature_level: 0 }
+        Self { sequence, result: Some(result), feature_level: 0, pace_percent: 0 }
     }
 
     /// Decodes the result of a push. The outer error means that the reply has no result.
