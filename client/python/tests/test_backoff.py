@@ -32,6 +32,8 @@ class Handler(BaseHTTPRequestHandler):
         refusal = self.server.refusal
         self.server.requests.append((self.path, time.monotonic()))
         self.send_response(refusal[0] if refusal else 200)
+        if self.path == PUBLISH and self.server.pace_percent:
+            self.send_header("Unum-Pace-Percent", self.server.pace_percent)
         if refusal:
             self.send_header("Content-Type", "application/problem+json")
             self.send_header("Retry-After", refusal[1])
@@ -52,7 +54,7 @@ def replicas():
     with ExitStack() as stack:
         servers = [stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Handler)) for _ in range(2)]
         for server in servers:
-            server.refusal, server.requests = None, []
+            server.refusal, server.requests, server.pace_percent = None, [], None
             threading.Thread(target=server.serve_forever, args=[0.01]).start()
             stack.callback(server.shutdown)
         yield servers
@@ -105,6 +107,39 @@ def test_nodes_that_start_together_spread_over_the_interval_and_keep_their_phase
         assert 100 < schedule.due <= 105 and schedule.due % 5 == pytest.approx(phase)
         per_second[int(phase)] += 1
     assert all(800 < per_second[second] < 1200 for second in range(5))
+
+
+def test_pace_skips_whole_rounds_and_can_end_within_a_gap():
+    schedule = Schedule(10, 0)
+    for _ in range(2):
+        schedule.advance(schedule.due)
+    start = schedule.due
+    schedule.advance(start)
+    schedule.set_pace(2.5)
+    gaps = []
+    for _ in range(4):
+        gaps.append(round(schedule.due - start, 6))
+        start = schedule.due
+        schedule.advance(start)
+    assert sorted(gaps) == [20, 20, 30, 30]
+    schedule.set_pace(1)
+    assert schedule.due - start == pytest.approx(10)
+
+
+def test_node_follows_the_pace_unless_it_opts_out_or_pushes_now(replicas):
+    for replica in replicas:
+        replica.pace_percent = "10000"
+    paced = Node(endpoints(replicas[:1]), "web", "a", interval=1).start(wait=30)
+    ignoring = Node(endpoints(replicas[1:]), "web", "b", interval=0.5, ignore_pace=True).start(wait=30)
+    try:
+        until(lambda: len(times(replicas[1:], PUBLISH)) >= 6)
+        assert len(times(replicas[:1], PUBLISH)) == 1
+        replicas[0].pace_percent = "100"
+        paced.push_now()
+        until(lambda: len(times(replicas[:1], PUBLISH)) >= 4)
+    finally:
+        paced.stop()
+        ignoring.stop()
 
 
 def test_query_leaves_an_overloaded_replica_without_waiting(replicas):

@@ -27,6 +27,10 @@ class Backoff:
     def reset(self) -> None:
         self.rounds = 0
 
+    def paced_retry_at(self, pace: float) -> float:
+        """Like `retry_at`, for periodic work. Its pause grows to the limit times the pace."""
+        return self.retry_at + max(0.0, min(self._limit_s * (pace - 1), self.retry_at - self._since))
+
     def leaves_overloaded_replica(self) -> bool:
         """Whether the round after the current one should avoid an overloaded replica."""
         return (self.rounds + 1) % ROUNDS_PER_OVERLOADED_REPLICA == 0

@@ -27,6 +27,7 @@ PROBLEM_BYTES_MAX = 1 << 20
 REASON_BYTES_MAX = 500
 UNSUPPORTED_STATEMENT = 1290
 CLUSTER_HEADER = "Unum-Cluster"
+PACE_HEADER = "Unum-Pace-Percent"
 # Follows the low byte of the packet length: its high bytes, sequence number 0 and protocol version 10.
 MYSQL_GREETING = "\0\0\0\n"
 
@@ -173,6 +174,8 @@ class Transport:
         self.addresses = [_address(endpoint.strip(), certs is not None) for endpoint in endpoints]
         self.preferred = 0
         self.revision = 0
+        # The factor by which the cluster last asked to lengthen the time between pushes.
+        self.pace = 1.0
         self.cluster: str | None = None
         self._lock = threading.Lock()
         if not isinstance(certs, ssl.SSLContext | None):
@@ -330,6 +333,8 @@ class Transport:
 
     def _check(self, response: HTTPResponse) -> None:
         self.observe(int(response.headers.get("Unum-Revision", 0)), response.headers.get(CLUSTER_HEADER))
+        if (percent := response.headers.get(PACE_HEADER, "")).isdecimal():
+            self.pace = max(1.0, float(percent) / 100)
         if response.status == 200:
             return
         if response.headers.get_content_type() == "application/problem+json":

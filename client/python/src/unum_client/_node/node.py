@@ -55,7 +55,7 @@ class Node:
     `endpoints`, `certs`, `user` and `password` are those of `Client`. Times are seconds or a `timedelta`.
     With `workers`, each process that starts the node takes the first free ID of `id-0`, `id-1` and so on, and is
     removed when it ends. `settings_file` keeps the cluster's last values for a start at which the cluster does not
-    answer within a second.
+    answer within a second. `ignore_pace` keeps the interval while an overloaded cluster asks for fewer pushes.
     """
 
     def __init__(
@@ -74,6 +74,7 @@ class Node:
         stop_timeout: float | timedelta = 1,
         workers: bool = False,
         settings_file: str | os.PathLike[str] | None = None,
+        ignore_pace: bool = False,
     ) -> None:
         if workers and os.name != "posix":
             raise InterfaceError("workers=True requires a Unix system; give each process its own ID")
@@ -104,6 +105,7 @@ class Node:
             stop_timeout_s=_seconds("stop_timeout", stop_timeout, 0, WAIT_MAX_S),
             workers=workers,
             settings_file=None if settings_file is None else _absolute_path("settings_file", settings_file),
+            ignore_pace=ignore_pace,
         )
         self._tables: dict[str, Table] = {}
         self._settings: dict[str, Setting[Any]] = {}

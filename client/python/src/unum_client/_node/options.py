@@ -33,6 +33,7 @@ class Options:
     stop_timeout_s: float
     workers: bool
     settings_file: Path | None
+    ignore_pace: bool = False
 
     @property
     def ttl_ms(self) -> int:

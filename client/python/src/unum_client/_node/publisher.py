@@ -286,11 +286,17 @@ class Publisher:
                     wake_at = time.monotonic() + self._failed(error, ticket)
             else:
                 schedule.advance(collected.at)
+                schedule.set_pace(self._pace())
                 wake_at, collected = schedule.due, None
                 self._remove_abandoned()
         # Otherwise the last push still needs the providers.
         if not self._counter_tables:
             self._collector.close()
+
+    def _pace(self) -> float:
+        """The factor for the next gap. It varies, so that a change of the pace does not gather the nodes in bursts."""
+        pace = 1.0 if self._options.ignore_pace else self.transport.pace
+        return JITTER.uniform((1 + pace) / 2, pace)
 
     def _wait(self, ticket: int, wake_at: float) -> int | None:
         """Returns the latest ticket when a push is due, or None when the node stops."""
@@ -379,7 +385,7 @@ class Publisher:
         backoff, now = self._api.backoff, time.monotonic()
         if now < self._awaited_until:
             return max(backoff.allowed_at - now, min(backoff.retry_at - now, pause_s))
-        return backoff.retry_at - now
+        return backoff.paced_retry_at(self._pace()) - now
 
     def _reload_certs(self) -> None:
         try:
