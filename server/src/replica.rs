@@ -44,7 +44,7 @@ use crate::service::node_config::ConfigService;
 use crate::service::query::{QueryService, Threads};
 use crate::service::query_registry::QueryRegistry;
 use crate::service::watch::live::LiveQueries;
-use crate::service::{alerts, rules};
+use crate::service::{alerts, pace, rules};
 use crate::telemetry::Telemetry;
 
 /// How long a failed replica waits for its tasks to stop.
@@ -293,6 +293,15 @@ impl Replica {
                 log_ins: log_ins.clone(),
             },
         };
+        let settings = Settings::new(options.clone());
+        let of_pace = settings.clone();
+        let inputs = pace::Inputs {
+            pushes: ingest.delays(),
+            clients: tokio::runtime::Handle::current(),
+            peers: admin.peers.clone(),
+            pace_max: Box::new(move || of_pace.pace_max()),
+        };
+        tasks.spawn("pace", run_on(raft_thread.handle(), pace::run(group.clone(), inputs)));
         let services = Services {
             group: group.clone(),
             ingest,
@@ -318,7 +327,7 @@ impl Replica {
         for (name, task) in group_tasks {
             tasks.spawn(name, task);
         }
-        let (settings, certificates) = (Settings::new(options.clone()), options.certificates.clone());
+        let certificates = options.certificates.clone();
         let own_tables = OwnTables::new(group.clone(), identity.store_id, (queries, audit), settings.clone());
         tasks.spawn("own publisher", self_report::run(options.clone(), client_addr, own_tables, program.clone()));
         services.upgrades.wait_until_initialized().await;

@@ -24,6 +24,7 @@ mod large_servers;
 mod load;
 mod logs;
 mod mysql;
+mod pace;
 mod past;
 mod planted;
 mod power_cut;
@@ -49,6 +50,7 @@ pub const ALL: &[Trial] = &[
     identities::TRIAL,
     load::TRIAL,
     swarm::TRIAL,
+    pace::TRIAL,
     followers::TRIAL,
     past::TRIAL,
     disk::TRIAL,

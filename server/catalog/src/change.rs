@@ -128,7 +128,11 @@ pub(crate) fn level_of(change: &Kind) -> FeatureLevel {
     match change {
         Kind::RecordEvent(_) | Kind::StartRollout(_) | Kind::StepRollout(_) => FeatureLevel::V3,
         Kind::CreateCollector(_) | Kind::DropCollector(_) => FeatureLevel::V4,
-        Kind::Prune(_) | Kind::RemoveAbandoned(_) | Kind::SetTableKeys(_) | Kind::ReserveTable(_) => FeatureLevel::V5,
+        Kind::Prune(_)
+        | Kind::RemoveAbandoned(_)
+        | Kind::SetTableKeys(_)
+        | Kind::ReserveTable(_)
+        | Kind::SetPace(_) => FeatureLevel::V5,
         _ => FeatureLevel::V2,
     }
 }
@@ -255,6 +259,7 @@ impl Transition<'_> {
             Kind::ReserveTable(reserve) => self.reserve_table(&reserve)?,
             // These are idempotent, so their change keys would only evict useful ones.
             Kind::RemoveAbandoned(node) => return self.remove_abandoned(&node).map(|()| Changed::Made),
+            Kind::SetPace(percent) => return self.set_pace(percent).map(|()| Changed::Made),
             Kind::Prune(prune) => {
                 self.prune(prune);
                 return Ok(Changed::Made);

@@ -17,6 +17,7 @@
 //! - [`history`] has the index of samples, and [`rules`] has rules and their findings.
 //! - [`table_options`] has the keys and reservations of tables, and [`producers`] follows their counters' processes.
 //! - [`past`] limits finished changes, tombstones and unused leases.
+//! - [`pace`] has the factor by which nodes slow down under overload.
 //! - [`columnar`] has Arrow views of tables, and [`differences`] compares two states.
 //!
 //! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::encoded_records`].
@@ -40,6 +41,7 @@ pub mod kills;
 mod model_tests;
 mod node;
 mod omitted_columns;
+pub mod pace;
 pub mod past;
 pub mod producers;
 mod proposal;

@@ -9,7 +9,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, NodeName, TableName, UserName, Who, limits};
 use unum_proto::stored::{
-    Declarations, Kill, Level, OmittedColumns, Producer, PublisherIdentity, Refusals, Rollout, TableOptions,
+    Declarations, Kill, Level, OmittedColumns, Pace, Producer, PublisherIdentity, Refusals, Rollout, TableOptions,
     TargetDetails, View,
 };
 
@@ -18,7 +18,7 @@ use crate::change::ChangeKeys;
 use crate::collectors::Collectors;
 use crate::columnar::chunks::Chunks;
 use crate::config::{Config, HeldTypeValues, Setting, TypeValues};
-use crate::encoding::record_kind::{DECLARATIONS, OMITTED_COLUMNS, PRODUCER, TABLE_OPTIONS};
+use crate::encoding::record_kind::{DECLARATIONS, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS};
 use crate::encoding::record_map::RecordMap;
 use crate::encoding::state_hash::{Hashed, Part};
 use crate::history::History;
@@ -78,6 +78,8 @@ pub struct State {
     pub(super) ended: Ended,
     /// From level 5 on, the epochs of deleted tombstones.
     pub(super) fences: Fences,
+    /// From level 5 on, the pace.
+    pub(super) pace: RecordMap<PACE, (), Pace>,
     /// Derived from the records of changes and removed nodes.
     pub(super) sizes: Sizes,
     /// The idempotency keys of recent catalog changes.

@@ -17,6 +17,7 @@ pub mod fixtures;
 pub mod log_throttle;
 pub mod process;
 pub mod rate_limit;
+pub mod run_queue;
 pub mod runtime;
 pub mod scratch_file;
 pub mod tasks;

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use unum_catalog::{NODES_MAX, TABLES_MAX};
+use unum_catalog::{NODES_MAX, TABLES_MAX, pace};
 use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
@@ -28,6 +28,7 @@ const KIB: u64 = 1024;
 const MIB: u64 = 1024 * KIB;
 const GIB: u64 = 1024 * MIB;
 const MINUTE_MS: u64 = 60_000;
+const PACE_MAX: u64 = (pace::PERCENT_MAX / pace::UNPACED_PERCENT) as u64;
 
 /// The key of the heartbeat interval setting. Its values must be compatible with those of `ELECTION_TIMEOUT_MIN` across
 /// all replicas.
@@ -118,6 +119,7 @@ settings! {
     }
     nodes: NodesSection {
         reap_after_ms: u64 = 0, 0..=NUMBER_MAX, at_once, "Downtime after which a node is removed; 0 disables removal";
+        pace_max: u32 = 16, 1..=PACE_MAX, at_once, "Highest factor by which an overloaded cluster slows its nodes; 1 disables pacing";
     }
     sql: SqlSection {
         query_memory_bytes_max: usize = 256 * 1024 * 1024, 16 * MIB..=NUMBER_MAX, at_once, "Memory limit for the operators of one query";
@@ -217,6 +219,7 @@ impl File {
             ("limits.tables_max", self.limits.tables_max as u64, TABLES_MAX as u64),
             ("limits.table_rows_max", self.limits.table_rows_max, TABLE_ROWS_MAX),
             ("limits.table_bytes_max", self.limits.table_bytes_max, TABLE_BYTES_MAX),
+            ("nodes.pace_max", self.nodes.pace_max.into(), PACE_MAX),
         ] {
             if value > max {
                 return Err(Invalid::new(format!("{name} is {value}"), format!("the maximum is {max}")));
@@ -226,6 +229,7 @@ impl File {
             ("publish.interval_ms", self.publish.interval_ms),
             ("limits.node_pushes_per_second_max", self.limits.node_pushes_per_second_max.into()),
             ("limits.address_pushes_per_second_max", self.limits.address_pushes_per_second_max.into()),
+            ("nodes.pace_max", self.nodes.pace_max.into()),
             ("sql.queries_max", self.sql.queries_max as u64),
             ("raft.raft_snapshot_entries", self.raft.raft_snapshot_entries),
         ] {

@@ -222,6 +222,10 @@ impl Settings {
         self.0.lock().options.file.sql.redact_statements != 0
     }
 
+    pub(crate) fn pace_max(&self) -> u32 {
+        self.0.lock().options.file.nodes.pace_max
+    }
+
     /// The current settings, as entries of the replica's `config` table.
     pub fn entries(&self) -> Vec<ConfigEntry> {
         let running = self.0.lock();

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::runtime::{Handle, RuntimeMetrics};
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 use unum_common::rate_limit::RateLimiter;
+use unum_common::run_queue;
 
 /// The cause in a refusal.
 pub(super) const MESSAGE: &str = "the replica is overloaded and did not process the request; retry later";
@@ -15,8 +16,8 @@ pub(super) const MESSAGE: &str = "the replica is overloaded and did not process 
 /// The wait in the run queue from which calls are shed. Their replies would arrive about when the SDK gives up.
 const QUEUE_DELAY_MAX: Duration = Duration::from_secs(2);
 
-/// With fewer waiting tasks, a delay means that the process was paused, and shedding would not help.
-const QUEUED_TASKS_MIN: usize = 256;
+/// The same for reports on settings. Somebody waits for them, so the other calls make room first.
+const REPORT_DELAY_MAX: Duration = Duration::from_secs(4);
 
 /// How many refusals per second are sent at once, which keeps failover quick.
 const PROMPT_REFUSALS_PER_SECOND: u32 = 200;
@@ -34,7 +35,6 @@ pub(super) struct Overload(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     runtime: Handle,
-    metrics: RuntimeMetrics,
     probes: Mutex<Probes>,
     prompt_refusals: RateLimiter,
 }
@@ -50,16 +50,16 @@ struct Probes {
 
 impl Overload {
     pub(super) fn new() -> Self {
-        let runtime = Handle::current();
-        let (metrics, prompt_refusals) = (runtime.metrics(), RateLimiter::default());
-        Self(Arc::new(Shared { runtime, metrics, probes: Mutex::default(), prompt_refusals }))
+        let prompt_refusals = RateLimiter::default();
+        Self(Arc::new(Shared { runtime: Handle::current(), probes: Mutex::default(), prompt_refusals }))
     }
 
     /// Whether to refuse a call without looking at it. The share grows with the delay, but never includes all calls:
     /// retries alone could then keep the replica from serving anyone.
     pub(super) fn sheds(&self, call: &'static str) -> bool {
         let delay = self.queue_delay();
-        let sheds = delay > QUEUE_DELAY_MAX && delay.mul_f64(rand::random()) > QUEUE_DELAY_MAX;
+        let delay_max = if call == "report" { REPORT_DELAY_MAX } else { QUEUE_DELAY_MAX };
+        let sheds = delay > delay_max && delay.mul_f64(rand::random()) > delay_max;
         if sheds {
             metrics::counter!("unum_overload_refusals_total", "call" => call).increment(1);
         }
@@ -72,7 +72,7 @@ impl Overload {
     }
 
     fn queue_delay(&self) -> Duration {
-        if self.0.metrics.global_queue_depth() < QUEUED_TASKS_MIN {
+        if !run_queue::has_backlog(&self.0.runtime) {
             return Duration::ZERO;
         }
         let (now, mut probes) = (Instant::now(), self.0.probes.lock());
@@ -107,7 +107,7 @@ impl Overload {
     pub(super) fn with_backlog(delay: Duration) -> Self {
         let overload = Self::new();
         let runtime = Handle::current();
-        let fill = move || (0..QUEUED_TASKS_MIN).for_each(|_| drop(runtime.spawn(async {})));
+        let fill = move || (0..run_queue::BACKLOG_TASKS_MIN).for_each(|_| drop(runtime.spawn(async {})));
         std::thread::spawn(fill).join().unwrap();
         overload.0.probes.lock().last = Some((Instant::now(), delay));
         overload
@@ -133,6 +133,13 @@ mod tests {
             tokio::task::yield_now().await;
         }
         assert_eq!(shed_of_1000(&overload), 0);
+    }
+
+    #[tokio::test]
+    async fn pushes_are_shed_before_reports() {
+        let overload = Overload::with_backlog(REPORT_DELAY_MAX);
+        assert!(shed_of_1000(&overload) > 0);
+        assert!((0..1000).all(|_| !overload.sheds("report")));
     }
 
     #[tokio::test]

@@ -50,11 +50,16 @@ impl Publishing {
         let lease = push.as_ref().ok().map(|DeltaPush { push, .. }| (push.node.key.clone(), push.epoch));
         let mut reply = wire::PushReply::new(sequence, self.ingest.push_as(who, push, address).await?);
         reply.feature_level = self.ingest.feature_level().get();
+        reply.pace_percent = self.pace_percent();
         if let (Some(wire::push_reply::Result::Refused(refusal)), Some((node, epoch))) = (&mut reply.result, lease) {
             // Boxed to keep the future of every push small.
             refusal.lease_lost = Box::pin(self.publishers.is_lost(&node, epoch)).await;
         }
         Ok(reply)
+    }
+
+    pub(super) fn pace_percent(&self) -> u32 {
+        self.ingest.pace_percent()
     }
 
     /// The reply to a push that was shed.
@@ -64,6 +69,7 @@ impl Publishing {
             PushRetry { message: overload::MESSAGE.to_owned(), retry_after_ms, reason: RetryReason::ResourceExhausted };
         wire::PushReply {
             feature_level: self.ingest.feature_level().get(),
+            pace_percent: self.pace_percent(),
             ..wire::PushReply::new(sequence, Err(retry))
         }
     }

@@ -3,6 +3,7 @@
 //! - [`query`]: waits for the read barrier, then runs SQL on a snapshot of the state.
 //! - [`query_registry`]: query admission control, running queries and query history.
 //! - [`ingest`]: push batching, quotas, rate limits and publisher registration.
+//! - `pace`: slowing the nodes down under overload.
 //! - [`builtin_tables`]: schemas of the tables that Unum itself publishes.
 //! - [`mutation`]: statements that change replicated state.
 //! - [`node_config`]: delivery of configuration changes and kill requests to nodes.
@@ -29,6 +30,7 @@ pub mod ingest;
 pub mod maintenance;
 pub mod mutation;
 pub mod node_config;
+pub(crate) mod pace;
 mod proposal;
 pub mod query;
 pub mod query_registry;

@@ -377,6 +377,7 @@ impl Command {
             Self::StoredChange { change: ChangeKind::SetTableKeys(_) | ChangeKind::ReserveTable(_), .. } => {
                 current.require(FeatureLevel::V5, crate::table_options::FEATURE)
             }
+            Self::StoredChange { change: ChangeKind::SetPace(_), .. } => current.require(FeatureLevel::V5, "pacing"),
             Self::DetailedReports { details, .. } => {
                 current.require(crate::config::level_of_reports(details), "detailed configuration reports")
             }

@@ -13,6 +13,7 @@ mod fleet;
 mod history;
 mod holds;
 mod in_memory;
+mod pace;
 mod pushes;
 mod recorder;
 mod rollouts;
@@ -88,6 +89,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         services::WORKLOADS,
         service_model::WORKLOADS,
         table_options::WORKLOADS,
+        pace::WORKLOADS,
     ]
     .concat()
 }

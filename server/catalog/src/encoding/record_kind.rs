@@ -31,3 +31,4 @@ pub(crate) const FENCES: u8 = b'F';
 pub(crate) const TABLE_OPTIONS: u8 = b'K';
 pub(crate) const PRODUCER: u8 = b'P';
 pub(crate) const ENDED_ROWS: u8 = b'E';
+pub(crate) const PACE: u8 = b'A';

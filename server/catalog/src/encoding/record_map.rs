@@ -11,7 +11,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::record::{decode_message, encode_message};
-use super::record_kind::{DECLARATIONS, ENDED_ROWS, FENCES, OMITTED_COLUMNS, PRODUCER, TABLE_OPTIONS, TYPE_VALUE};
+use super::record_kind::{
+    DECLARATIONS, ENDED_ROWS, FENCES, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS, TYPE_VALUE,
+};
 use super::state_hash::Part;
 use crate::{Hashed, Record, State};
 
@@ -74,6 +76,7 @@ impl State {
             .chain(self.table_options.encoded())
             .chain(self.producers.encoded())
             .chain(self.ended.records.encoded())
+            .chain(self.pace.encoded())
     }
 
     /// Rebuilds a state from the output of [`State::encoded_records`].
@@ -125,6 +128,10 @@ impl State {
             [ENDED_ROWS, b'/', name @ ..] => {
                 let (key, record) = self.ended.records.decode_new(name, bytes)?;
                 self.ended.put(&mut self.whole, key, Some(record));
+            }
+            [PACE, b'/', name @ ..] => {
+                let ((), record) = self.pace.decode_new(name, bytes)?;
+                self.pace.put(&mut self.whole, (), Some(record));
             }
             _ => return Err("unknown record kind".into()),
         }

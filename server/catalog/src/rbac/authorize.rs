@@ -66,7 +66,7 @@ impl State {
             Command::StepConfig { change, .. } => self.permit_change(&rights, *change),
             // Internal commands come from the leader or from nodes, never on behalf of a user.
             Command::Pushes { .. }
-            | Command::StoredChange { change: Kind::Prune(_) | Kind::RemoveAbandoned(_), .. }
+            | Command::StoredChange { change: Kind::Prune(_) | Kind::RemoveAbandoned(_) | Kind::SetPace(_), .. }
             | Command::DeltaPushes { .. }
             | Command::Silences { .. }
             | Command::ReportConfig { .. }

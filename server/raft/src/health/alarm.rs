@@ -36,7 +36,7 @@ pub enum AlarmKind {
     /// The round trip to a member is close to the heartbeat interval, or longer. Value: the round-trip time in
     /// milliseconds.
     PeerLatency,
-    /// The push queue keeps rejecting pushes. Value: the number rejected in five seconds.
+    /// The push queue keeps rejecting pushes, or nodes are paced. Value: the number rejected in five seconds.
     Overloaded,
     /// No member has a key for signing certificates.
     NoSigner,
@@ -222,6 +222,11 @@ impl fmt::Display for Alarm {
                 f,
                 "the round trip to another replica takes {value} ms, too long for raft.heartbeat_interval_ms, so \
                  elections can fail; use the WAN preset (see docs/CLUSTERING.md)"
+            ),
+            AlarmKind::Overloaded if value == 0 => write!(
+                f,
+                "pushes arrive faster than they can be committed; push less often or give the replicas more CPU or \
+                 faster disks"
             ),
             AlarmKind::Overloaded => write!(
                 f,

@@ -86,7 +86,10 @@ impl ReadBarrier {
             return Ok(round.index);
         }
         let started = Instant::now();
-        let mut last = "no read barrier round completed".to_owned();
+        let mut last = match started < deadline {
+            true => "no read barrier round completed".to_owned(),
+            false => "its time had run out before it began, as on an overloaded replica".to_owned(),
+        };
         loop {
             let (waiter, answer) = oneshot::channel();
             match self.arrivals.try_send(waiter) {

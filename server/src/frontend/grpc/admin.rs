@@ -42,6 +42,7 @@ impl AdminApi {
             cannot_sign,
             now_us,
             alert_destinations,
+            queue_delay_ms: self.admin.peers.own_queue_delay().as_millis().try_into().unwrap_or(u32::MAX),
             ..(&self.admin.status()).into()
         }))
     }

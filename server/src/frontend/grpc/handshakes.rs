@@ -1,21 +1,24 @@
-//! Pacing of TLS handshakes on the client port. `docs/design/load.md` gives the reasons.
+//! Admission of new connections on the client port. `docs/design/load.md` gives the reasons.
 //!
-//! A handshake costs as much as many requests. If a whole fleet's handshakes ran at once, all would finish too late, and
-//! established connections would time out behind them.
+//! A handshake costs as much as many requests, even without TLS. If a whole fleet's handshakes ran at once, all would
+//! finish too late, and established connections would time out behind them.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt as _, StreamExt as _};
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
+use unum_common::run_queue;
 
 use crate::frontend::connections::Connection;
 use crate::frontend::tls::HandshakeTurn;
 
-/// How many handshakes are in progress at once, and for how long each counts. However clients stall, 640 start per second.
+/// How many handshakes are in progress at once, and for how long each counts. However clients stall, 640 start per
+/// second. A turn also lasts until the tasks that wait at its end have run, so a busy replica admits fewer.
 const TURNS_OF_PORT: (usize, Duration) = (64, Duration::from_millis(100));
 
 /// The same for one address. A host that stalls its handshakes, or is overloaded itself, then delays only its own.
@@ -111,7 +114,14 @@ async fn give_turns(mut arrivals: mpsc::UnboundedReceiver<(Scope, Waiter)>) {
             let (turn, ended) = oneshot::channel();
             if newest.send(turn).is_ok() {
                 queue.in_progress += 1;
-                turns.push(timeout(time_max, ended).map(move |_| scope));
+                turns.push(async move {
+                    // Either outcome ends the handshake's time.
+                    let _ = timeout(time_max, ended).await;
+                    if scope.is_none() {
+                        run_queue::delay(&Handle::current()).await;
+                    }
+                    scope
+                });
             }
         }
         if queue.in_progress == 0 {

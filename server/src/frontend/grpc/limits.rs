@@ -4,8 +4,10 @@ use std::io::Result;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
+use tokio::runtime::Handle;
 use tokio::task::coop::unconstrained;
 use tonic::transport::Server;
+use unum_common::run_queue;
 use unum_proto::model::ReplicaId;
 use unum_proto::net::write_coalescing::CoalescingStream;
 use unum_proto::pki::tls::Callers;
@@ -64,7 +66,7 @@ pub(super) fn connections(
     let accepted = connections::taken(listener.connections(bounds, members), move |stream, why| {
         without_place.reject_over_limit(stream, &why);
     });
-    let handshakes = (asks == PortRole::Clients && certificates.is_some()).then(Handshakes::new);
+    let handshakes = (asks == PortRole::Clients).then(Handshakes::new);
     let secured = move |connection: Result<Connection>| {
         let (certificates, turned, revocations) = (certificates.clone(), turned.clone(), revocations.clone());
         let handshakes = handshakes.clone();
@@ -76,9 +78,10 @@ pub(super) fn connections(
                 Opening::Silent => Protocol::MySql.reject(connection, "gRPC").await,
                 Opening::Other if certificates.is_some() => turned.reject_unauthenticated(connection.into_stream()),
                 Opening::Other | Opening::Tls => {
+                    let is_costly = certificates.is_some() || run_queue::has_backlog(&Handle::current());
                     let turns = match &handshakes {
-                        Some(handshakes) => handshakes.admit(&connection).await?,
-                        None => Vec::new(),
+                        Some(handshakes) if is_costly => handshakes.admit(&connection).await?,
+                        _ => Vec::new(),
                     };
                     let secured = Secured::new(connection, certificates.as_ref(), callers, &revocations);
                     return Some(Ok(CoalescingStream::new(secured.holding(turns))));

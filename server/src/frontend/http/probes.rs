@@ -112,6 +112,7 @@ async fn render(
     gauge("unum_nodes", state.nodes.len() as u64);
     gauge("unum_tables", state.tables.len() as u64);
     gauge("unum_catalog_bytes", state.charged_bytes());
+    metrics::gauge!("unum_pace", "replica" => replica.clone()).set(state.pace());
     gauge("unum_log_bytes", probes.group.log_bytes());
     gauge("unum_disk_free_bytes", probes.disk.free_bytes());
     gauge("unum_disk_used_bytes", probes.disk.used_bytes());

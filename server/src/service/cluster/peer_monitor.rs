@@ -1,5 +1,5 @@
-//! Probes the other members for their round-trip time, clock, client address, alert destinations and ability
-//! to sign certificates.
+//! Probes the other members for their round-trip time, clock, client address, queueing delay, alert destinations and
+//! ability to sign certificates.
 //!
 //! Every replica probes directly, because high latency must also be reported when it prevents an election.
 
@@ -62,6 +62,7 @@ pub(crate) type Destinations = BTreeMap<u64, bool>;
 struct Shared {
     advertised: Advertised,
     own_destinations: Option<Destinations>,
+    own_queue_delay: Duration,
     others: BTreeMap<ReplicaId, Peer>,
 }
 
@@ -72,6 +73,8 @@ pub(crate) struct Peer {
     pub(crate) clock: Option<RemoteClock>,
     /// The health of the peer's alert destinations, as of its last response.
     pub(crate) destinations: Option<Destinations>,
+    /// How long pushes waited on the peer, as of its last response.
+    pub(crate) queue_delay: Duration,
     listen: Option<SocketAddr>,
     cannot_sign: bool,
     /// The round-trip times of the latest probes, newest first.
@@ -94,6 +97,14 @@ impl PeerMonitor {
 
     pub(crate) fn advertise_destinations(&self, destinations: Destinations) {
         self.0.lock().own_destinations = Some(destinations);
+    }
+
+    pub(crate) fn own_queue_delay(&self) -> Duration {
+        self.0.lock().own_queue_delay
+    }
+
+    pub(crate) fn advertise_queue_delay(&self, delay: Duration) {
+        self.0.lock().own_queue_delay = delay;
     }
 
     /// Runs as long as the replica, and maintains the `peer_latency` and `no_signer` alarms.
@@ -135,6 +146,7 @@ async fn probe(group: &Group, member: &Member, mut peer: Peer) -> (ReplicaId, Pe
             // Version 0.1.0 reports no address.
             (peer.listen, peer.cannot_sign) = (status.listen.parse().ok(), status.cannot_sign);
             peer.is_reachable = true;
+            peer.queue_delay = Duration::from_millis(status.queue_delay_ms.into());
             peer.clock = status.now_us.map(|now_us| RemoteClock::new(now_us, started.elapsed()));
             peer.destinations = status.alert_destinations.map(|destinations| destinations.is_working);
         }

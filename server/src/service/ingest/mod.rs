@@ -18,6 +18,7 @@
 
 mod columns;
 mod declarations;
+mod delays;
 mod gather;
 mod identity;
 mod linger;
@@ -51,6 +52,7 @@ use unum_proto::model::{
 use unum_raft::transport::PeerError;
 use unum_raft::{Group, Leader, ProposeError, Route};
 
+pub(crate) use self::delays::PushDelays;
 use self::gather::Gather;
 use self::linger::Linger;
 pub use self::outcome::Outcome;
@@ -101,6 +103,7 @@ pub struct IngestService {
     rates: Arc<RateLimiter>,
     repeats: Arc<UnchangedPushes>,
     shed: ShedPushes,
+    delays: PushDelays,
 }
 
 impl IngestService {
@@ -111,14 +114,16 @@ impl IngestService {
         let [(own, own_waiting), (relayed, relayed_waiting)] = queue::two(group.replica(), &shed);
         let (group_of_run, limits_of_run) = (group.clone(), limits.clone());
         let (rates, repeats) = Default::default();
-        let service = Self { group, own, relayed, disk, limits, rates, repeats, shed: shed.clone() };
+        let delays = PushDelays::default();
+        let service =
+            Self { group, own, relayed, disk, limits, rates, repeats, shed: shed.clone(), delays: delays.clone() };
         let (of_repeats, for_large) = (service.clone(), Handle::current());
         let run = async move {
             let (group, quotas) = (group_of_run, Arc::new(Quotas::new(limits_of_run)));
             tokio::join!(
                 shed.watch(group.clone()),
-                run(group.clone(), Arc::clone(&quotas), Origin::Here, own_waiting, &for_large),
-                run(group, quotas, Origin::Relay, relayed_waiting, &for_large),
+                run(group.clone(), Arc::clone(&quotas), Origin::Here, own_waiting, &delays, &for_large),
+                run(group, quotas, Origin::Relay, relayed_waiting, &delays, &for_large),
                 of_repeats.write_repeats()
             );
         };
@@ -133,6 +138,16 @@ impl IngestService {
     /// The count that raises the `overloaded` alarm.
     pub(crate) fn shed(&self) -> ShedPushes {
         self.shed.clone()
+    }
+
+    /// How long pushes take on this replica.
+    pub(crate) fn delays(&self) -> PushDelays {
+        self.delays.clone()
+    }
+
+    /// The pace that this replica has applied, in percent.
+    pub(crate) fn pace_percent(&self) -> u32 {
+        self.group.state_reader().newest().pace_percent()
     }
 
     /// The catalog quotas.
@@ -278,7 +293,14 @@ impl IngestService {
     }
 }
 
-async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue, for_large: &Handle) {
+async fn run(
+    group: Group,
+    quotas: Arc<Quotas>,
+    origin: Origin,
+    mut queue: Queue,
+    delays: &PushDelays,
+    for_large: &Handle,
+) {
     let places = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT));
     // Relayed pushes have already waited at the replica that received them.
     let mut linger = (origin == Origin::Here).then(Linger::default);
@@ -296,12 +318,15 @@ async fn run(group: Group, quotas: Arc<Quotas>, origin: Origin, mut queue: Queue
         metrics::counter!("unum_pushes_total").increment(batch.len() as u64);
         let deltas = batch.iter().map(|waiting| waiting.push.deltas.len() as u64).sum();
         metrics::counter!("unum_push_deltas_total").increment(deltas);
-        let (group, quotas) = (group.clone(), Arc::clone(&quotas));
+        let (group, quotas, delays) = (group.clone(), Arc::clone(&quotas), delays.clone());
         // Padding and encoding a large push can take longer than an election timeout.
         let runtime = if batch.iter().any(Waiting::is_large) { for_large.clone() } else { Handle::current() };
         // The task always ends: every path through `decide` is bounded, and dropping Raft ends its waits.
         runtime.spawn(async move {
+            let (began, pushes) = (Instant::now(), batch.len() as u32);
+            let queued: Duration = batch.iter().map(|waiting| began - waiting.since).sum();
             route_batch(&group, &quotas, origin, batch).await;
+            delays.record(pushes, queued + pushes * began.elapsed());
             drop((place, in_flight));
         });
     }

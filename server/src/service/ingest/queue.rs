@@ -42,7 +42,7 @@ pub(super) struct Waiting {
     pub(super) push: DeltaPush,
     /// Size without schemas, which a batch stores only once.
     bytes: usize,
-    since: Instant,
+    pub(super) since: Instant,
     answer: oneshot::Sender<Outcome>,
     /// The push's share of [`QUEUED_BYTES_MAX`], held until its outcome is known.
     #[expect(dead_code, reason = "dropping it gives the room back")]

@@ -4,8 +4,11 @@
 //! when it saw the last push applied; a new leader gives every node a full TTL. The proposal identifies that push, so a
 //! concurrent newer push overrides it. Nodes do not age while the cluster cannot accept pushes: without a quorum or disk
 //! space, while the leader is suspended, or while it applies a slow entry.
+//!
+//! Under overload, a node's TTL is multiplied by the highest pace since its last push. After an outage, the nodes that
+//! have yet to return do not age while many others are returning.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +29,11 @@ const POLL_GAP_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum status changes per command. The rest wait for the next poll.
 const CHANGES_MAX: usize = 1_000;
+
+/// While this many nodes per `RETURN_WINDOW` push for the first time under this leader, the others may be waiting for
+/// their connections to be admitted.
+const RETURNING_MIN: usize = 20;
+const RETURN_WINDOW: Duration = Duration::from_secs(1);
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -86,20 +94,40 @@ struct Watch {
     /// Each node's next check, no later than its earliest possible status change.
     due: BTreeSet<(Instant, NodeKey)>,
     polled_at: Option<Instant>,
+    /// The pace as of the last poll.
+    pace: f64,
+    /// The latest times at which a node returned, at most `RETURNING_MIN`.
+    returns: VecDeque<Instant>,
+    /// The last time at which many nodes were returning.
+    returning_at: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct LastPush {
     push: (u64, u64),
     at: Instant,
+    /// Whether the push preceded this leader's first poll.
+    is_inherited: bool,
+    /// The highest pace since the push.
+    pace: f64,
     /// The time of this node's entry in [`Watch::due`], if it has one.
     due: Option<Instant>,
 }
 
+impl LastPush {
+    fn ages_from(&self, returning_at: Option<Instant>) -> Instant {
+        returning_at.filter(|_| self.is_inherited).map_or(self.at, |at| at.max(self.at))
+    }
+
+    fn ttl(&self, node: &Node) -> Duration {
+        Duration::from_millis(node.description.ttl_ms.into()).mul_f64(self.pace)
+    }
+}
+
 impl Watch {
-    /// Whether any node has changed or is due for a check.
+    /// Whether the pace or any node has changed, or a node is due for a check.
     fn is_due(&self, state: &State, now: Instant) -> bool {
-        !self.nodes.ptr_eq(&state.nodes) || self.has_expired(now)
+        !self.nodes.ptr_eq(&state.nodes) || self.pace != state.pace() || self.has_expired(now)
     }
 
     fn has_expired(&self, now: Instant) -> bool {
@@ -117,10 +145,20 @@ impl Watch {
     /// Takes note of new pushes; returns the nodes whose status is to change.
     fn poll(&mut self, state: &State, now: Instant) -> Vec<LivenessChange> {
         let before = std::mem::replace(&mut self.nodes, state.nodes.clone());
+        let pace_before = std::mem::replace(&mut self.pace, state.pace());
+        if self.pace > pace_before {
+            self.seen.values_mut().for_each(|seen| seen.pace = seen.pace.max(self.pace));
+        }
+        let is_inherited = before.is_empty();
         for change in before.diff(&state.nodes) {
             match change {
                 DiffItem::Add(key, node) | DiffItem::Update { new: (key, node), .. } => {
-                    self.record_change(key, node, now)
+                    let pace = match is_inherited {
+                        true => state.highest_pace_since(node.received_at_us),
+                        false => self.pace.max(pace_before),
+                    };
+                    let push = LastPush { push: (node.epoch, node.sequence), at: now, is_inherited, pace, due: None };
+                    self.record_change(key, node, push);
                 }
                 DiffItem::Remove(key, _) => {
                     if let Some(due) = self.seen.remove(key).and_then(|seen| seen.due) {
@@ -139,7 +177,7 @@ impl Watch {
             }
             let (Some(seen), Some(node)) = (self.seen.get_mut(&key), state.nodes.get(&key)) else { continue };
             seen.due = None;
-            let status = status(node, now - seen.at);
+            let status = status(node, now - seen.ages_from(self.returning_at), seen.ttl(node));
             if status != node.status {
                 // The node is rescheduled once this status change is applied.
                 silences.push(LivenessChange { node: key, epoch: node.epoch, sequence: node.sequence, status });
@@ -151,22 +189,34 @@ impl Watch {
     }
 
     /// Records that a node appeared, pushed or changed status.
-    fn record_change(&mut self, key: &NodeKey, node: &Node, now: Instant) {
-        let push = (node.epoch, node.sequence);
+    fn record_change(&mut self, key: &NodeKey, node: &Node, latest: LastPush) {
         match self.seen.get_mut(key) {
-            Some(seen) if seen.push == push => {}
-            Some(seen) => (seen.push, seen.at) = (push, now),
+            Some(seen) if seen.push == latest.push => {}
+            Some(seen) => {
+                let previous = std::mem::replace(seen, LastPush { due: seen.due, ..latest });
+                if previous.is_inherited {
+                    self.record_return(latest.at);
+                }
+            }
             None => {
-                self.seen.insert(key.clone(), LastPush { push, at: now, due: None });
+                self.seen.insert(key.clone(), latest);
             }
         }
         self.plan(key, node);
     }
 
+    fn record_return(&mut self, now: Instant) {
+        self.returns.push_back(now);
+        if self.returns.len() == RETURNING_MIN && self.returns.pop_front().is_some_and(|at| now - at <= RETURN_WINDOW) {
+            self.returning_at = Some(now);
+        }
+    }
+
     /// Schedules a node's next check. An earlier check is kept, so an active node is examined once per TTL.
     fn plan(&mut self, key: &NodeKey, node: &Node) {
-        let (Some(seen), Some(after)) = (self.seen.get_mut(key), changes_after(node)) else { return };
-        let due = seen.at + after;
+        let Some(seen) = self.seen.get_mut(key) else { return };
+        let Some(after) = changes_after(node, seen.ttl(node)) else { return };
+        let due = seen.ages_from(self.returning_at) + after;
         if seen.due.is_some_and(|planned| planned <= due) {
             return;
         }
@@ -178,8 +228,7 @@ impl Watch {
 }
 
 /// How long a node can go without pushing before its status changes, or `None` if it never would.
-fn changes_after(node: &Node) -> Option<Duration> {
-    let ttl = Duration::from_millis(node.description.ttl_ms.into());
+fn changes_after(node: &Node, ttl: Duration) -> Option<Duration> {
     match node.status {
         NodeStatus::Up => Some(ttl),
         NodeStatus::Stale => Some(ttl * TTLS_UNTIL_DOWN),
@@ -188,8 +237,7 @@ fn changes_after(node: &Node) -> Option<Duration> {
 }
 
 /// The node's status after `silent` without a push. Inactivity never improves a status.
-fn status(node: &Node, silent: Duration) -> NodeStatus {
-    let ttl = Duration::from_millis(node.description.ttl_ms.into());
+fn status(node: &Node, silent: Duration, ttl: Duration) -> NodeStatus {
     match node.status {
         NodeStatus::Up | NodeStatus::Stale if silent >= ttl * TTLS_UNTIL_DOWN => NodeStatus::Down,
         NodeStatus::Up if silent >= ttl => NodeStatus::Stale,
@@ -200,12 +248,17 @@ fn status(node: &Node, silent: Duration) -> NodeStatus {
 #[cfg(test)]
 mod tests {
     use unum_catalog::{Command, StampedPush};
-    use unum_proto::model::{NodeDescription, Push};
+    use unum_proto::model::{FeatureLevel, NodeDescription, Push};
+    use unum_proto::stored::change::Kind;
 
     use super::*;
 
     fn push(state: &mut State, sequence: u64) {
-        let mut node = NodeDescription::new(NodeKey::parse("tikv", "a").unwrap());
+        push_as(state, "a", sequence);
+    }
+
+    fn push_as(state: &mut State, id: &str, sequence: u64) {
+        let mut node = NodeDescription::new(NodeKey::parse("tikv", id).unwrap());
         node.ttl_ms = 1_000;
         let push = StampedPush::new(Push::new(node, 1, sequence, Vec::new()).unwrap());
         state.apply(state.revision + 1, Command::Pushes { received_at_us: 0, pushes: vec![push] });
@@ -240,6 +293,59 @@ mod tests {
         push(&mut state, 3);
         state.apply(state.revision + 1, Command::Silences { at_us: 0, silences: late });
         assert_eq!(state.nodes.values().next().unwrap().status, NodeStatus::Up);
+    }
+
+    fn set_pace(state: &mut State, percent: u32) {
+        for level in (2..=5).map(FeatureLevel::new) {
+            state.apply(state.revision + 1, Command::SetLevel { at_us: 0, level });
+        }
+        let change = Kind::SetPace(percent);
+        state.apply(state.revision + 1, Command::StoredChange { at_us: 0, change_key: "pace".into(), change });
+        assert_eq!(state.pace_percent(), percent);
+    }
+
+    /// Polls, and returns the status of node `a`.
+    fn status_at(watch: &mut Watch, state: &mut State, at: Instant) -> NodeStatus {
+        let silences = watch.poll(state, at);
+        state.apply(state.revision + 1, Command::Silences { at_us: 0, silences });
+        state.nodes[&NodeKey::parse("tikv", "a").unwrap()].status
+    }
+
+    #[test]
+    fn ttl_stretches_by_the_highest_pace_since_the_last_push() {
+        let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
+        let at = |ms: u64| start + Duration::from_millis(ms);
+        push(&mut state, 1);
+        for (ms, percent) in [(0, 100), (500, 400), (600, 100)] {
+            set_pace(&mut state, percent);
+            watch.poll(&state, at(ms));
+        }
+        let mut new_leader = Watch::default();
+        for (ms, expected) in [(0, NodeStatus::Up), (3_999, NodeStatus::Up), (4_000, NodeStatus::Stale)] {
+            assert_eq!(status_at(&mut new_leader, &mut state.clone(), at(ms)), expected, "at {ms} ms");
+        }
+        for (ms, expected) in [(3_999, NodeStatus::Up), (11_999, NodeStatus::Stale), (12_000, NodeStatus::Down)] {
+            assert_eq!(status_at(&mut watch, &mut state, at(ms)), expected, "at {ms} ms");
+        }
+        push(&mut state, 2);
+        assert_eq!(status_at(&mut watch, &mut state, at(13_000)), NodeStatus::Up);
+        assert_eq!(status_at(&mut watch, &mut state, at(14_000)), NodeStatus::Stale);
+    }
+
+    #[test]
+    fn node_does_not_age_while_many_others_return() {
+        for (per_second, expected) in [(RETURNING_MIN, NodeStatus::Up), (2, NodeStatus::Down)] {
+            let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
+            push(&mut state, 1);
+            (0..5 * per_second).for_each(|id| push_as(&mut state, &id.to_string(), 1));
+            let mut status = status_at(&mut watch, &mut state, start);
+            for second in 0..5 {
+                (0..per_second).for_each(|id| push_as(&mut state, &(second * per_second + id).to_string(), 2));
+                status = status_at(&mut watch, &mut state, start + Duration::from_secs(second as u64 + 1));
+            }
+            assert_eq!(status, expected);
+            assert_eq!(status_at(&mut watch, &mut state, start + Duration::from_secs(8)), NodeStatus::Down);
+        }
     }
 
     #[test]

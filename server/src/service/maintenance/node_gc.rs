@@ -73,15 +73,16 @@ pub(crate) async fn run_for_ephemeral(group: Group, disk: DiskSpace) {
             accepts_pushes_since = Instant::now();
             continue;
         }
-        let is_abandoned = |node: &Node| is_abandoned(node, accepts_pushes_since.elapsed());
+        let is_abandoned = |state: &State, node: &Node| is_abandoned(state, node, accepts_pushes_since.elapsed());
         let abandoned: Vec<NodeKey> = {
             let state = group.state_reader().newest();
-            state.nodes.iter().filter(|(_, node)| is_abandoned(node)).map(|(key, _)| key.clone()).collect()
+            state.nodes.iter().filter(|(_, node)| is_abandoned(&state, node)).map(|(key, _)| key.clone()).collect()
         };
         for key in abandoned {
             // The node may have pushed while those before it were removed.
-            let epoch =
-                group.state_reader().newest().nodes.get(&key).filter(|node| is_abandoned(node)).map(|node| node.epoch);
+            let state = group.state_reader().newest();
+            let epoch = state.nodes.get(&key).filter(|node| is_abandoned(&state, node)).map(|node| node.epoch);
+            drop(state);
             if let Some(epoch) = epoch {
                 remove_abandoned(&group, &key, epoch).await;
             }
@@ -90,10 +91,14 @@ pub(crate) async fn run_for_ephemeral(group: Group, disk: DiskSpace) {
 }
 
 /// `could_push_for` is the time since the cluster's last outage, which is no sign that a node has ended.
-fn is_abandoned(node: &Node, could_push_for: Duration) -> bool {
+fn is_abandoned(state: &State, node: &Node, could_push_for: Duration) -> bool {
     let is_silent = match node.status {
         NodeStatus::Stale => {
-            clock::now_us().saturating_sub(node.status_since_us) >= 1000 * i64::from(node.description.ttl_ms)
+            // The time that the node took to become stale shows by how much the pace has stretched its TTL.
+            let ttl_us = 1000 * i64::from(node.description.ttl_ms);
+            let paced_max_us = (ttl_us as f64 * state.highest_pace_since(node.received_at_us)) as i64;
+            let paced_us = node.status_since_us.saturating_sub(node.received_at_us).clamp(ttl_us, paced_max_us);
+            clock::now_us().saturating_sub(node.status_since_us) >= paced_us
         }
         NodeStatus::Down => true,
         NodeStatus::Up | NodeStatus::Removed => false,

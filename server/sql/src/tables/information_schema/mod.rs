@@ -29,6 +29,7 @@ mod freshness;
 pub mod grants;
 pub(super) mod history;
 pub mod keywords;
+mod pace;
 pub mod privileges;
 pub mod processlist;
 pub(crate) mod pushed;
@@ -81,6 +82,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::small(&history::USAGE),
     Entry::streamed(&services::TABLE, services::rows),
     Entry::streamed(&table_options::TABLE, table_options::rows),
+    Entry::small(&pace::TABLE),
     Entry::streamed(&cluster_info::TABLE, cluster_info::rows),
     Entry::pushed(&cluster_config::TABLE),
     Entry::pushed(&cluster_hardware::TABLE),

@@ -36,6 +36,9 @@ use crate::frontend::publishing::Publishing;
 /// `Push.urgent`. It is a header, because earlier releases reject unknown fields.
 const URGENT: &str = "unum-urgent";
 
+/// `PushReply.pace_percent`. It is a header, so that errors carry it too.
+const PACE_PERCENT: &str = "unum-pace-percent";
+
 #[derive(Debug)]
 struct PublisherApi {
     api: QueryApi,
@@ -56,15 +59,21 @@ pub(super) fn routes(
     stop: CancellationToken,
 ) -> Router {
     let overload = Overload::new();
+    let with_pace = middleware::map_response_with_state(publishing.clone(), with_pace);
     Router::new()
         .route("/v1/ingest/register", post(register))
-        .route("/v1/ingest/publish", post(publish))
+        .route("/v1/ingest/publish", post(publish).layer(with_pace))
         .route("/v1/ingest/release", post(release))
         .route("/v1/config/read", post(settings::read))
         .route("/v1/config/watch", post(settings::watch).layer(middleware::map_response(without_keep_alive)))
         .route("/v1/config/report", post(report))
         .with_state(Arc::new(PublisherApi { api, publishing, pool, overload: overload.clone(), client_slots, stop }))
         .layer(middleware::map_response_with_state(overload, slow_down_retries))
+}
+
+async fn with_pace(State(publishing): State<Publishing>, mut response: Response) -> Response {
+    response.headers_mut().insert(PACE_PERCENT, publishing.pace_percent().into());
+    response
 }
 
 /// States a delay in the refusals of a retry storm, whatever their cause.
