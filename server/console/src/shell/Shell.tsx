@@ -14,7 +14,7 @@ import { parseSelection } from '../state/selection';
 import { TimeContext, useTimeWindow } from '../state/time';
 import { CatalogContext } from '../state/useQuery';
 import { useZoneSwitch } from '../state/zone';
-import { PastBanner, StaleBanner } from './banners';
+import { PaceBanner, PastBanner, StaleBanner } from './banners';
 import { Notes } from './Notes';
 import { PAGES } from './pages';
 import { useShortcuts } from './shortcuts';
@@ -73,6 +73,7 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
                     <TimePicker onToggleUtc={toggleUtc} />
                   </header>
                   <StaleBanner replica={session.replica} />
+                  <PaceBanner />
                   <PastBanner />
                 </div>
                 <div class="page">

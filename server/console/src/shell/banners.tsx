@@ -23,6 +23,21 @@ export function StaleBanner({ replica }: { replica: number }) {
   );
 }
 
+export function PaceBanner() {
+  const { error, pace } = useConnection();
+  const { atMs } = useTime();
+  if (error || pace <= 1 || atMs !== null) return null;
+  return (
+    <div class="banner warning" role="status">
+      <Icon name="warning" />
+      <span>
+        <b>The cluster is overloaded.</b> Nodes may wait {pace} times as long between pushes, so rows are older and
+        crashes are noticed later.
+      </span>
+    </div>
+  );
+}
+
 export function PastBanner() {
   const { atMs, samples } = useTime();
   if (atMs === null) return null;

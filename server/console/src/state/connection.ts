@@ -1,4 +1,4 @@
-// Detects that the serving replica is unreachable or has lost quorum.
+// Detects that the serving replica is unreachable or has lost quorum, or that the cluster is overloaded.
 
 import { createContext } from 'preact';
 import { useContext, useEffect } from 'preact/hooks';
@@ -14,21 +14,25 @@ export interface Connection {
   /** Set while the replica cannot serve current data. */
   error?: ApiError;
   lastContactMs?: number;
+  /** The factor by which nodes lengthen their intervals. */
+  pace: number;
   /** The replica's clock, which the browser's may differ from. */
   nowMs: () => number;
 }
 
+const HEARTBEAT = sql`SELECT NOW(6) AS now, factor FROM information_schema.pace`;
+
 export function useHeartbeat(): Connection {
-  const { answer, receivedAtMs, error } = useQuery<{ now: string }>(sql`SELECT NOW(6) AS now`, {
+  const { answer, receivedAtMs, error } = useQuery<{ now: string; factor: number }>(HEARTBEAT, {
     timeoutMs: HEARTBEAT_MS,
     pollMsMax: HEARTBEAT_MS,
   });
   const isLost = error !== undefined;
   useEffect(() => (isLost ? refreshAll : undefined), [isLost]);
-  const now = answer?.rows[0]?.now;
+  const { now, factor = 1 } = answer?.rows[0] ?? {};
   const offsetMs = now && receivedAtMs ? parseTime(now) - receivedAtMs : 0;
-  return { error, lastContactMs: receivedAtMs, nowMs: () => Date.now() + offsetMs };
+  return { error, lastContactMs: receivedAtMs, pace: factor, nowMs: () => Date.now() + offsetMs };
 }
 
-export const ConnectionContext = createContext<Connection>({ nowMs: Date.now });
+export const ConnectionContext = createContext<Connection>({ pace: 1, nowMs: Date.now });
 export const useConnection = () => useContext(ConnectionContext);

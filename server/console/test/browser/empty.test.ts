@@ -59,3 +59,18 @@ test('without authentication there is no login, and changes are enabled', async 
   await sees(tab.page.getByRole('alert'), 'sql.result_rows_max');
   tab.checkErrors(/status of 40[09]/);
 });
+
+test('a banner shows the pace while it is above 1', async (context) => {
+  const banner = tab.page.getByRole('status').filter({ hasText: 'overloaded' });
+  await tab.go('nodes');
+  assert.equal(await banner.count(), 0);
+  context.after(() => tab.page.unrouteAll({ behavior: 'wait' }));
+  await tab.page.route('**/v1/query', (route) =>
+    route.continue({ postData: route.request().postData()?.replace(', factor FROM', ', factor * 2.5 AS factor FROM') }),
+  );
+  await sees(banner, '2.5 times as long');
+  await tab.checkAccessibility();
+  await tab.go('nodes?at=2001-01-01T00:00:00Z');
+  assert.equal(await banner.count(), 0);
+  tab.checkErrors();
+});
