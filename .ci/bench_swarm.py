@@ -17,6 +17,8 @@ from bench_systems import Run, Unum, bench_command, cpu_seconds, megabytes, metr
 REPLICAS = (1, 2, 3)
 # One thread of a load generator serves this many clients.
 CLIENTS_PER_PROCESS_MAX = 5000
+# All but one of them stop when an overload ends.
+OVERLOAD_PROCESSES_MIN = 4
 # What a load generator opens besides its connections.
 OTHER_FILES = 128
 # The load generators exit after this time, even if this script was killed.
@@ -26,6 +28,8 @@ CONFIG_SECONDS_MAX = 30
 # The time in which a cluster must recover from a fault.
 RECOVERY_SECONDS_MAX = 30
 POLL_SECONDS = 0.25
+# The pace is read with every nth count of the nodes. A raised pace needs longer than that to return to 1.
+PACE_POLLS = 10
 LOG_CHARS_MAX = 2000
 TCP_ESTABLISHED = "01"
 
@@ -38,6 +42,8 @@ class Shape(NamedTuple):
     nodes_per_client: int = 1
     # The time over which the nodes start.
     ramp_s: int = 30
+    # Above 0, the nodes are meant to overload the cluster. Pushes may then fail, and rows may be this old.
+    age_max_s: int = 0
 
     @property
     def clients(self) -> int:
@@ -51,6 +57,7 @@ class Phase(NamedTuple):
     seconds: float
     # The fewest nodes that a query found up. A failed query counts as none.
     up_min: int
+    pace_max: float
     acknowledged: int
     failed: int
     longest_us: int
@@ -77,6 +84,7 @@ class Phase(NamedTuple):
             "Phase": self.name,
             "s": f"{self.seconds:.0f}",
             "Fewest up": f"{self.up_min:,}",
+            "Highest pace": f"{self.pace_max:.2f}",
             "Pushes/s": f"{self.run()['ops_per_s']:,.0f}",
             "Failed": f"{self.failed:,}",
             "Longest ms": f"{self.longest_us / 1000:,.0f}",
@@ -109,12 +117,16 @@ class Swarm:
         self.phases: list[Phase] = []
         # The number of lines of each generator that earlier phases have counted.
         self.counted: Counter[int] = Counter()
+        # The nodes with lower numbers are running.
+        self.living = shape.nodes
         self.config_s = 0.0
         self.queries = 0
 
     def __enter__(self) -> Self:
-        nodes, interval_s, per_client, ramp_s = self.shape
-        share = clients_per_process(self.shape) * per_client
+        nodes, interval_s, per_client, ramp_s, age_max_s = self.shape
+        self.share = share = clients_per_process(self.shape) * per_client
+        if age_max_s:
+            self.share = share = min(share, -(-nodes // OVERLOAD_PROCESSES_MIN))
         self.term, self.earlier_failures = self.highest_term() or 0, len(self.failures)
         args = f"swarm --interval {interval_s}s --nodes-per-client {per_client} --warm-up {ramp_s}s --seconds {RUN_SECONDS_MAX}"
         # By default, each node logs each setting that it applies.
@@ -164,14 +176,29 @@ class Swarm:
         """The column `n` of a query's one row, or 0 if the query fails."""
         return sum(int(row["n"]) for row in self.query(sql)["rows"])
 
-    def highest_term(self) -> int | None:
-        terms = []
+    def up(self) -> int:
+        """The number of running nodes that are up, with rows that are fresh enough."""
+        sql = NODES_UP if self.living == self.shape.nodes else f"{NODES_UP} AND id < 'n{self.living:06}'"
+        if self.shape.age_max_s:
+            sql += f" AND received_at > NOW() - INTERVAL {self.shape.age_max_s} SECOND"
+        return self.number(sql)
+
+    def highest(self, metric: str) -> float | None:
+        values = []
         for number in self.running:
             try:
-                terms.append(int(metrics(self.cluster.addresses(1)[number - 1], QUERY_SECONDS_MAX)["unum_raft_term"]))
+                values.append(metrics(self.cluster.addresses(1)[number - 1], QUERY_SECONDS_MAX)[metric])
             except OSError as error:
                 print(f"replica {number}: /metrics: {error}", file=sys.stderr)
-        return max(terms, default=None)
+        return max(values, default=None)
+
+    def highest_term(self) -> int | None:
+        term = self.highest("unum_raft_term")
+        return None if term is None else int(term)
+
+    def pace(self) -> float:
+        """The pace, or 0 if no replica reports one."""
+        return self.highest("unum_pace") or 0
 
     def connections(self) -> list[int]:
         """The connections to each running replica's gRPC port."""
@@ -192,10 +219,12 @@ class Swarm:
         """Runs the action, and then counts the nodes that are up once a second, until `seconds` after the start."""
         started, before = time.monotonic(), {pid: cpu_seconds(pid) for pid in self.pids()}
         action()
-        up = [self.number(NODES_UP)]
+        up, paces = [self.up()], list[float]()
         while time.monotonic() < started + seconds:
             time.sleep(1)
-            up.append(self.number(NODES_UP))
+            up.append(self.up())
+            if len(up) % PACE_POLLS == 0:
+                paces.append(self.pace())
         took, lines, pids, replicas = time.monotonic() - started, self.new_progress(), self.pids(), len(self.running)
         cores = [(cpu_seconds(pid) - before.get(pid, 0)) / took for pid in pids]
         term = self.highest_term()
@@ -203,6 +232,7 @@ class Swarm:
             name=name,
             seconds=took,
             up_min=min(up),
+            pace_max=max([*paces, self.pace()]),
             acknowledged=sum(line["acknowledged"] for line in lines),
             failed=sum(line["failed"] for line in lines),
             longest_us=max((line["longest_us"] for line in lines), default=0),
@@ -222,8 +252,8 @@ class Swarm:
         return phase
 
     def check_healthy(self, phase: Phase) -> None:
-        self.check(phase.up_min == self.shape.nodes, f"{phase.name}: a query failed or found only {phase.up_min} nodes up")
-        self.check(not phase.failed, f"{phase.name}: {phase.failed} pushes failed")
+        self.check(phase.up_min == self.living, f"{phase.name}: a query failed or found only {phase.up_min} nodes up")
+        self.check(not phase.failed or self.shape.age_max_s > 0, f"{phase.name}: {phase.failed} pushes failed")
 
     def check_no_election(self, phase: Phase) -> None:
         self.check(phase.elections == 0, f"{phase.name}: elections: {phase.cells()['Elections']}")
@@ -238,7 +268,7 @@ class Swarm:
 
     def configure(self) -> None:
         started = time.monotonic()
-        result = self.query("SET CONFIG bench_swarm log.level = 'debug' WAIT", CONFIG_SECONDS_MAX)
+        result = self.query("SET CONFIG bench_swarm log.level = 'debug' WAIT", max(CONFIG_SECONDS_MAX, self.shape.age_max_s))
         self.config_s = time.monotonic() - started
         applied = sum(row["state"] == "applied" for row in result["rows"])
         self.check(applied == self.shape.nodes, f"SET CONFIG reported {applied} nodes as applied")
@@ -252,6 +282,14 @@ class Swarm:
     def kill(self, number: int) -> None:
         self.cluster.kill(number)
         self.running.remove(number)
+
+    def stop_most_nodes(self) -> None:
+        """Kills all load generators but the first."""
+        self.living = min(self.living, self.share)
+        while len(self.generators) > 1:
+            generator = self.generators.pop()
+            generator.kill()
+            generator.wait()
 
     def signal_replicas(self, how: signal.Signals) -> None:
         for number in self.running:

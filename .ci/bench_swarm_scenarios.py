@@ -22,6 +22,8 @@ CONFIG_SECONDS = 20
 LEADER_KILL_SECONDS = 40
 DOWN_SECONDS = 5
 RECOVERED_SECONDS = 25
+DEAD_POLL_SECONDS = 2
+UNPACED_SECONDS = 120
 
 # Debug builds carry this load on two cores.
 CHAOS_SHAPE = Shape(nodes=400, interval_s=2, ramp_s=4)
@@ -34,8 +36,9 @@ CONNECTIONS_PER_CLIENT_MAX = 1.2
 
 
 def steady(swarm: Swarm, seconds: int) -> Phase:
-    swarm.phase("start", swarm.shape.ramp_s + SETTLE_SECONDS)
+    swarm.phase("start", swarm.shape.ramp_s + SETTLE_SECONDS + swarm.shape.age_max_s)
     phase = swarm.phase("steady", seconds)
+    swarm.check(phase.pace_max <= 1 or swarm.shape.age_max_s > 0, f"the pace rose to {phase.pace_max}")
     swarm.check_healthy(phase)
     swarm.check_no_election(phase)
     return phase
@@ -50,8 +53,32 @@ def change_config(swarm: Swarm) -> None:
 def crash(swarm: Swarm) -> None:
     """Kills the leader, and then all replicas. Pushes may fail only until the cluster must have recovered."""
     swarm.check_healthy(swarm.phase("leader kill", LEADER_KILL_SECONDS, lambda: swarm.kill(swarm.leader())))
-    swarm.phase("restart", DOWN_SECONDS + RECOVERY_SECONDS_MAX, lambda: swarm.restart_replicas(DOWN_SECONDS))
+    seconds = DOWN_SECONDS + RECOVERY_SECONDS_MAX + swarm.shape.age_max_s
+    swarm.phase("restart", seconds, lambda: swarm.restart_replicas(DOWN_SECONDS))
     swarm.check_healthy(swarm.phase("recovered", RECOVERED_SECONDS))
+
+
+def lose_one_node(swarm: Swarm) -> None:
+    """A node that pushes only once must be down within three TTLs, multiplied by the highest pace in that time."""
+    ttl_s = 3 * swarm.shape.interval_s
+
+    def wait_until_down() -> None:
+        path = f"/v1/push?node_type=bench_silent&id=dead&table=bench_silence&ttl={ttl_s}s"
+        swarm.cluster.post(swarm.running[0], path, [{"value": 1}], RECOVERY_SECONDS_MAX)
+        started, pace = time.monotonic(), swarm.pace()
+        while not swarm.number("SELECT COUNT(*) AS n FROM nodes WHERE id = 'dead' AND status = 'down'"):
+            pace = max(pace, swarm.pace())
+            if time.monotonic() > started + 3 * ttl_s * pace + QUERY_SECONDS_MAX:
+                swarm.check(False, f"a dead node was not down within three TTLs at a pace of {pace}")
+                return
+            time.sleep(DEAD_POLL_SECONDS)
+
+    swarm.check_healthy(swarm.phase("dead node", 0, wait_until_down))
+
+
+def end_overload(swarm: Swarm) -> None:
+    swarm.check_healthy(swarm.phase("end of overload", UNPACED_SECONDS, swarm.stop_most_nodes))
+    swarm.check(swarm.pace() == 1, f"the pace is not 1 within {UNPACED_SECONDS} s")
 
 
 def chaos(swarm: Swarm) -> None:

@@ -148,8 +148,8 @@ pub(super) enum Work {
     Record,
     /// Replay recordings as --nodes nodes, while typical queries run.
     Fleet,
-    /// Run --nodes small programs, each with ten rows and the setting log.level. With --format json, also print the
-    /// pushes of each second.
+    /// Run --nodes small programs, each with node_info, ten rows and the setting log.level. With --format json, also
+    /// print the pushes of each second.
     Swarm,
 }
 

@@ -62,7 +62,7 @@ pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error>
             vec![Report::new("fanout", &args, fanout::run(&args, &row).await?, None)]
         }
         Work::Fleet => fleet::run(&args, clients(&args).await?).await?,
-        Work::Swarm => vec![swarm::run(&args, &clients(&args).await?).await?],
+        Work::Swarm => vec![swarm::run(&args, &clients(&args).await?, program).await?],
         _ => run_synthetic(&args, program).await?,
     };
     crate::print(&args.format.render(&reports))?;

@@ -1,14 +1,17 @@
-//! `unum bench swarm`: many small programs, each with its own SDK client, one table and one setting.
+//! `unum bench swarm`: many small programs, each with its own SDK client, `node_info`, one table and one setting.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
+use unum_host::Program;
+use unum_host::collect::HostTables;
 use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
-use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, config_table};
-use unum_sdk::{DataType, Error, NodeDescription, NodeKey, Publisher, Table, Value};
+use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, config_table, push_requests};
+use unum_sdk::schedule::{Offset, Schedule};
+use unum_sdk::{DataType, Error, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 
 use super::args::{BenchArgs, ReportFormat};
 use super::clients::{Clients, check_open_files};
@@ -24,6 +27,9 @@ const QUEUES: u32 = 10;
 
 /// The number of push intervals after which a node is stale.
 const INTERVALS_PER_TTL: u128 = 3;
+
+/// The shortest time between the start of a failed push and the next.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -52,12 +58,14 @@ impl Progress {
 struct Node {
     number: u32,
     publisher: Publisher,
+    /// This host's `node_info`.
+    host: Arc<TableSnapshot>,
     recorder: Recorder,
     progress: Arc<Mutex<Progress>>,
 }
 
 /// Runs the nodes until the end of the measurement. They start evenly during the warm-up, or one interval if longer.
-pub(super) async fn run(args: &BenchArgs, clients: &Clients) -> Result<Report, Error> {
+pub(super) async fn run(args: &BenchArgs, clients: &Clients, program: &Program) -> Result<Report, Error> {
     if args.interval.is_zero() {
         return Err(Error::Refused("swarm needs an --interval above 0s; use the push workload instead".to_owned()));
     }
@@ -66,6 +74,8 @@ pub(super) async fn run(args: &BenchArgs, clients: &Clients) -> Result<Report, E
     let connections = count.div_ceil(clients.nodes_per_client) * clients.endpoints.len();
     check_open_files(&format!("{count} nodes"), connections as u64)?;
     let shared = clients.shared(count, clients.nodes_per_client)?;
+    let (host, _) = HostTables::new(program, 0).collect_info(&description(0, interval)?).await?;
+    let host = Arc::new(host);
 
     let period = args.period();
     let (recorder, progress) = (Recorder::new(period), Arc::new(Mutex::new(Progress::default())));
@@ -73,7 +83,13 @@ pub(super) async fn run(args: &BenchArgs, clients: &Clients) -> Result<Report, E
     for (index, client) in (0..args.nodes).zip(&shared) {
         let number = args.first_node + index;
         let publisher = client.publisher(description(number, interval)?).taking_over();
-        let node = Node { number, publisher, recorder: recorder.clone(), progress: Arc::clone(&progress) };
+        let node = Node {
+            number,
+            publisher,
+            host: Arc::clone(&host),
+            recorder: recorder.clone(),
+            progress: Arc::clone(&progress),
+        };
         let start = period.start + args.warm_up.max(interval) * index / args.nodes;
         tasks.push(tokio::spawn(async move {
             tokio::select! {
@@ -111,27 +127,63 @@ async fn print_progress(progress: &Mutex<Progress>, end: Instant) -> Result<(), 
 }
 
 impl Node {
-    /// Pushes once per interval and applies settings. Like a real program, it skips the pushes that it is late for.
+    /// Pushes on the schedule of a `Node`, and also before each report on a setting.
     async fn run(mut self, start: Instant, interval: Duration) {
         tokio::time::sleep_until(start).await;
         let level = Arc::new(Mutex::new("info".to_owned()));
+        let (requester, mut requests) = push_requests();
         let changed = Arc::clone(&level);
-        let _subscription = self.publisher.on_config(move |request: ConfigRequest| {
+        let apply = move |request: ConfigRequest| {
             *changed.lock() = request.value;
-            std::future::ready(ConfigOutcome::Applied)
-        });
-        let mut ticks = tokio::time::interval_at(start, interval);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+            let requester = requester.clone();
+            async move {
+                requester.request_push().await;
+                ConfigOutcome::Applied
+            }
+        };
+        let mut schedule = Schedule::new(interval, Offset::random(), start);
+        let (mut subscription, mut request) = (None, None);
         for turn in u64::from(self.number).. {
-            ticks.tick().await;
             let (started, current) = (Instant::now(), level.lock().clone());
+            schedule.advance(started);
             let result = self.push(turn, current).await;
+            schedule.set_pace(self.publisher.pace());
+            let next_at = if result.is_ok() {
+                subscription.get_or_insert_with(|| self.publisher.on_config(apply.clone()));
+                drop(request.take());
+                schedule.due()
+            } else {
+                (started + RETRY_PAUSE.min(interval)).max(self.publisher.retry_at().unwrap_or(started))
+            };
             self.progress.lock().add(started.elapsed(), &result);
             self.recorder.add(started, result);
+            tokio::select! {
+                () = tokio::time::sleep_until(next_at) => {}
+                requested = requests.next() => request = Some(requested),
+            }
         }
     }
 
-    /// Pushes the setting and the table, in which all rows but the first change with `turn`.
+    /// This host's row under the node's name, with new values in the columns that change on a real host.
+    fn node_info(&self, turn: u64) -> TableSnapshot {
+        let mut table = TableSnapshot::clone(&self.host);
+        table.collected_at_us = chrono::Utc::now().timestamp_micros();
+        for ((column, value), salt) in self.host.schema.columns.iter().zip(&mut table.rows[0]).zip(1..) {
+            let noise = turn * 104_729 * salt % 6007;
+            *value = match column.name.as_str() {
+                "id" | "hostname" => Nodes::id(self.number).into(),
+                "cpu" | "memory" | "net" | "net_recv" | "net_sent" | "process_cpu" | "load1" | "load5" => {
+                    Value::Float64(noise as f64 / 100.0)
+                }
+                "memory_used" | "process_memory" => Value::UInt64((noise + 10_000) << 12),
+                "uptime_s" => Value::UInt64(100_000 + turn),
+                _ => continue,
+            };
+        }
+        table
+    }
+
+    /// Pushes `node_info`, the setting and the table, in which all rows but the first change with `turn`.
     async fn push(&mut self, turn: u64, level: String) -> Result<(), Error> {
         let mut queues = Table::new("bench_queues", &[("name", DataType::Text, ""), ("depth", DataType::Int64, "")])?;
         for queue in 0..QUEUES {
@@ -139,6 +191,6 @@ impl Node {
             queues = queues.row([Value::from(format!("queue_{queue}")), Value::from(depth)]);
         }
         let config = config_table([ConfigEntry::new("log.level", level, ConfigType::Text)])?;
-        self.publisher.push_whole(vec![queues.snapshot(), config]).await.map(drop)
+        self.publisher.push_whole(vec![self.node_info(turn), queues.snapshot(), config]).await.map(drop)
     }
 }
