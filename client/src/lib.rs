@@ -89,12 +89,14 @@ pub mod config {
 #[cfg(feature = "agent")]
 pub mod sources {
     pub use unum_agent::released::{Missing, Reading, Source, open};
-    pub use unum_agent::sources::{
-        Cluster, Kind, Persistence, ProcessFacts, ProcessWatch, Secret, SetOutcome, SourceSpec, TableSelection, Tls,
-        Updated, duration, tables,
+    pub use unum_agent::source::{
+        Cluster, Kind, Persistence, Secret, SetOutcome, SourceSpec, TableSelection, Tls, Updated, duration,
     };
+    // Names of earlier releases.
     #[doc(hidden)]
-    pub use unum_agent::sources::{Lasting, Settled, Wanted};
+    pub use unum_agent::source::{Persistence as Lasting, SetOutcome as Settled, TableSelection as Wanted};
+    pub use unum_host::process::{ProcessFacts, ProcessWatch};
+    pub use unum_proto::schemas as tables;
 }
 
 /// The interactive SQL shell, and execution of SQL scripts.

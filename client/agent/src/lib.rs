@@ -2,22 +2,28 @@
 //!
 //! **Internal to Unum; no stability guarantee.** Depend on `unum-client` instead.
 //!
-//! - [`sources`] reads databases and other programs.
-//! - [`parsers`] converts text to tables.
-//! - [`config`] applies configuration changes through files and hook commands.
-//! - [`transaction`] records, checks and undoes those changes, and those of databases.
-//! - [`runtime`] schedules collection and pushes the results.
-//! - [`setup`] adds databases to the configuration file.
+//! Each layer uses only those below it:
+//!
+//! 1. [`setup`] adds databases to the configuration file.
+//! 2. [`runtime`] schedules collection and pushes the results.
+//! 3. `engines` has a module for each kind of source, and the one table that lists them.
+//! 4. `readers` has what engines share to read a server. `transaction` records, checks and undoes changes of settings,
+//!    and [`config`] edits files and runs hook commands.
+//! 5. [`source`] has the traits and types that all layers use.
+//!
+//! [`parsers`] converts text to tables.
 
 pub mod config;
+mod engines;
+mod readers;
 pub mod released;
 pub mod runtime;
 pub mod setup;
-pub mod sources;
-pub mod transaction;
+pub mod source;
+mod transaction;
 
 pub use unum_parsers as parsers;
 
-pub use self::sources::logs::check::{check_logs, log_examples};
-pub use self::sources::postgres::login::password_file::{check_password_file, password_file_examples};
-pub use self::sources::pprof::check::{check_heap_profile, heap_profile_examples};
+pub use self::engines::log_check::{check_logs, log_examples};
+pub use self::engines::postgres::login::password_file::{check_password_file, password_file_examples};
+pub use self::engines::pprof::check::{check_heap_profile, heap_profile_examples};

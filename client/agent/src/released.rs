@@ -5,10 +5,12 @@ use std::fmt;
 
 use async_trait::async_trait;
 use unum_host::Program;
+use unum_host::process::ProcessFacts;
 use unum_proto::model::TableSnapshot;
 use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate};
 
-use crate::sources::{self, Cluster, ProcessFacts, SetOutcome, SourceSpec, TableSelection, Updated};
+use crate::source::{Cluster, SetOutcome, SourceSpec, TableSelection, Updated};
+use crate::{engines, source};
 
 /// The result of reading a source once.
 #[derive(Debug, Default)]
@@ -40,7 +42,7 @@ pub struct Missing {
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", sources::Missing::new(self.table, &self.why, &self.remedy))
+        write!(f, "{}", source::Missing::new(self.table, &self.why, &self.remedy))
     }
 }
 
@@ -70,16 +72,16 @@ pub trait Source: fmt::Debug + Send + Sync {
 /// # Errors
 /// Fails if `spec` is invalid.
 pub fn open(spec: &SourceSpec, program: &Program) -> Result<Box<dyn Source>, String> {
-    Ok(Box::new(WithoutCodes(sources::open(spec, program)?)))
+    Ok(Box::new(WithoutCodes(engines::open(spec, program)?)))
 }
 
 #[derive(Debug)]
-struct WithoutCodes(Box<dyn sources::Source>);
+struct WithoutCodes(Box<dyn source::Source>);
 
 #[async_trait]
 impl Source for WithoutCodes {
     async fn read(&self, wanted: &TableSelection) -> Result<Reading, String> {
-        let sources::Reading { tables, config, missing, process, version, cluster, .. } = self.0.read(wanted).await?;
+        let source::Reading { tables, config, missing, process, version, cluster, .. } = self.0.read(wanted).await?;
         let missing = missing.into_iter().map(|gap| Missing { table: gap.table, why: gap.why, remedy: gap.remedy });
         Ok(Reading { tables, config, missing: missing.collect(), process, version, cluster })
     }

@@ -3,7 +3,7 @@
 use tracing::level_filters::LevelFilter;
 
 /// Former and current log targets.
-const MOVED: [(&str, &str); 14] = [
+const MOVED: [(&str, &str); 18] = [
     ("unum_server::base", "unum_common"),
     ("unum_server::storage", "unum_storage"),
     ("unum_server::catalog", "unum_catalog"),
@@ -18,6 +18,10 @@ const MOVED: [(&str, &str); 14] = [
     ("unum_server::service::rules::notifier", "unum_server::service::alerts"),
     ("unum_server::frontend::grpc::status", "unum_server::service::query::error_code"),
     ("unum::agent", "unum_agent::runtime"),
+    ("unum_client::sources", "unum_agent::engines"),
+    ("unum_client::sources", "unum_agent::readers"),
+    ("unum_agent::sources", "unum_agent::engines"),
+    ("unum_agent::sources", "unum_agent::readers"),
 ];
 
 /// Extends a filter in `RUST_LOG` syntax, so that `unum_server=debug` also covers `unum_raft` and the other layers.
@@ -62,7 +66,8 @@ mod tests {
             ("info,unum_server=debug", "unum_sdk::retry", false),
             ("unum_server::sql=warn,unum_server=debug", "unum_sql::engine", false),
             ("unum_raft=warn,unum_server=debug", "unum_raft::group", false),
-            ("unum_client::sources", "unum_agent::sources::mysql", true),
+            ("unum_client::sources", "unum_agent::engines::mysql", true),
+            ("unum_agent::sources::logs=debug", "unum_agent::readers::logs::reader", true),
             ("unum_server::service::rules=debug", "unum_server::service::alerts::stream", true),
             ("unum_server::frontend::grpc=debug", "unum_server::service::query::error_code", true),
             ("unum=debug", "unum_storage::store", true),

@@ -1,7 +1,7 @@
 //! Fuzz target for the agent's redaction. No part of a literal, a TiDB argument or a command's password may survive.
 
 // The agent does not export this module.
-#[path = "../../../client/agent/src/sources/redact/statement.rs"]
+#[path = "../../../client/agent/src/readers/redact/statement.rs"]
 mod statement;
 
 use unum_proto::model::secrets::redacted;

@@ -204,7 +204,7 @@ impl Server {
              UPDATE STATEMENTS_SUMMARY_HISTORY SET SUMMARY_END_TIME = SUMMARY_BEGIN_TIME"
         ))
         .await?;
-        let recorded = include_str!("../../../../client/agent/src/sources/logs/recorded/tidb-text.txt");
+        let recorded = include_str!("../../../../client/agent/src/engines/unified_log/recorded/tidb-text.txt");
         let now = self.value("SELECT STRFTIME('%Y/%m/%d %H:%M:%f')").await?;
         let entries = recorded.lines().filter_map(|line| Some(format!("[{now} +00:00]{}\n", line.split_once(']')?.1)));
         Ok(std::fs::write(self.dir.path().join("tidb.log"), entries.collect::<String>().replace("Annabel", marker))?)

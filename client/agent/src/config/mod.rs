@@ -4,5 +4,6 @@ pub(crate) mod allowlist;
 pub mod command;
 pub mod file;
 pub mod hook;
+pub(crate) mod option_files;
 
 pub use allowlist::SettableKeys;

@@ -9,12 +9,13 @@ use unum_sdk::{Error, NodeKey};
 
 use super::discovery::Membership;
 use super::manifest::Manifest;
-use super::poll::{self, Abort, Numbered};
+use super::poll::{self, Numbered};
 use super::{settings, warnings};
-use crate::setup::capability::Capability;
-use crate::setup::remedies;
-use crate::sources::grants::native_client;
-use crate::sources::{Reading, SourceError, accounts, collector};
+use crate::engines::{accounts, remedies};
+use crate::readers::collector;
+use crate::source::grants::native_client;
+use crate::source::within;
+use crate::source::{Capability, Reading, SourceError};
 
 /// The time limit for generating a grant script. It is long because finding the missing privileges visits every
 /// database of a PostgreSQL server.
@@ -91,13 +92,6 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
         0 => Ok(()),
         failing => Err(Error::Refused(format!("{failing} of the configured sources failed the check"))),
     }
-}
-
-pub(crate) async fn within<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, SourceError>>,
-) -> Result<T, SourceError> {
-    tokio::time::timeout(limit, call).await.map_err(|_| SourceError::from(Abort::Timeout(limit)))?
 }
 
 async fn show_script(source: &Numbered, print: Print) -> Result<(), Error> {

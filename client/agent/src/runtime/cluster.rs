@@ -20,7 +20,7 @@ use super::source_state::Shared;
 use super::update::FeedUpdate;
 use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher};
-use crate::sources;
+use crate::source;
 
 /// State shared by all of the agent's nodes.
 #[derive(Clone)]
@@ -39,13 +39,13 @@ pub(super) struct Common {
 /// Publishes a monitored cluster's shared tables under the cluster's name while the source's member is its leader. Then
 /// releases the lease, so that the next leader's agent can take over.
 pub(super) async fn publish(
-    mut clusters: mpsc::Receiver<(usize, Option<sources::Cluster>)>,
+    mut clusters: mpsc::Receiver<(usize, Option<source::Cluster>)>,
     sources: Vec<Numbered>,
     common: Common,
 ) {
     let mut running: BTreeMap<usize, Cluster> = BTreeMap::new();
     while let Some((number, cluster)) = clusters.recv().await {
-        let Some(sources::Cluster { node: key, tables, config }) = cluster else {
+        let Some(source::Cluster { node: key, tables, config }) = cluster else {
             running.remove(&number);
             continue;
         };
@@ -61,7 +61,7 @@ pub(super) async fn publish(
         }
         if let Some(cluster) = running.get(&number) {
             if let Some(entries) = config {
-                cluster.shared.set_config(source, entries, sources::Facts::new()).await;
+                cluster.shared.set_config(source, entries, source::Facts::new()).await;
             }
             cluster.feeder.push(FeedUpdate { tables, ..FeedUpdate::default() }).await;
         }

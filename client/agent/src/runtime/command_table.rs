@@ -9,8 +9,8 @@ use unum_sdk::{Error, TableName};
 
 use super::push_loop::Node;
 use super::update::FeedUpdate;
-use crate::sources;
-use crate::sources::{Kind, SourceSpec, TableSelection};
+use crate::engines;
+use crate::source::{Kind, SourceSpec, TableSelection};
 
 const EVERY_DEFAULT: &str = "10s";
 
@@ -58,7 +58,7 @@ pub fn start(args: TablesArgs, program: &Program, node: &mut Node) -> Result<(),
             timeout: args.table_timeout,
             ..SourceSpec::new(Kind::Command)
         };
-        let source = sources::open(&spec, program).map_err(Error::Refused)?;
+        let source = engines::open(&spec, program).map_err(Error::Refused)?;
         source.use_column_types(node.column_types());
         let feeder = node.feeder();
         node.feed(async move {

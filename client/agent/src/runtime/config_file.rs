@@ -18,7 +18,9 @@ use super::config::Setter;
 use super::push_loop::Node;
 use crate::config::file::ConfigFile;
 use crate::config::{SettableKeys, hook};
-use crate::transaction::{Adapter, Fault, Goal, Remarks, Setting, Snapshot, Target, Transactions, Value, Written};
+use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
+use crate::source::setting::{Setting, Value};
+use crate::transaction::Transactions;
 
 /// The time limit of a transaction, besides that of its hooks.
 const LIMIT: Duration = Duration::from_secs(30);

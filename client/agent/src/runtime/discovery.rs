@@ -14,9 +14,9 @@ use unum_proto::model::limits::NODE_NAME_CHARS_MAX;
 
 use super::manifest::NodeSpec;
 use super::source_entry::SourceEntry;
-use crate::setup::remedies;
-use crate::sources::context::{Options, Scope};
-use crate::sources::{Kind, MEMBERS_MAX, Member, SourceError, SourceSpec, Tls, members};
+use crate::engines::{MEMBERS_MAX, Member, members, remedies};
+use crate::readers::context::{Options, Scope};
+use crate::source::{Kind, SourceError, SourceSpec, Tls};
 
 /// The member list is refreshed once every this many polling intervals.
 const LIST_INTERVALS: u32 = 6;

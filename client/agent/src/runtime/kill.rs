@@ -8,7 +8,7 @@ use unum_sdk::kill::KillOutcome;
 
 use super::manifest::NodeSpec;
 use super::push_loop::Node;
-use crate::sources::kill::{kill, open};
+use crate::readers::kill::{kill, open};
 
 /// Answers kill requests once the agent holds the node's lease. Without the opt-in, it answers with a refusal.
 pub(super) fn start(node: &mut Node, spec: &NodeSpec, program: &Program) -> Result<(), String> {

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use unum_proto::model::Value;
 use unum_proto::schemas::evidence::TOPOLOGY;
 
-use crate::sources::evidence::{Event, EventKind};
-use crate::sources::{Reading, now_us};
+use crate::readers::evidence::{Event, EventKind};
+use crate::source::{Reading, now_us};
 
 /// How much a server's start time may vary between polls without counting as a restart. It varies because it is
 /// computed from the uptime.
@@ -92,7 +92,7 @@ impl Lifecycle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sources::ProcessFacts;
+    use unum_host::process::ProcessFacts;
 
     #[test]
     fn outages_and_restarts_are_events_but_a_clock_step_or_another_server_is_no_restart() {

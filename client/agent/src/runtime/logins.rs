@@ -10,8 +10,8 @@ use unum_sdk::DiagnosticCode;
 use super::feed::Feeder;
 use super::poll::{Numbered, supervised};
 use super::source_state::Shared;
-use crate::sources::budget::{self, LOGIN};
-use crate::sources::{Cause, Kind, SourceError, now_us};
+use crate::readers::budget::{self, LOGIN};
+use crate::source::{Cause, Kind, SourceError, now_us};
 
 /// The time between logins while they succeed.
 const INTERVAL: Duration = Duration::from_secs(60);

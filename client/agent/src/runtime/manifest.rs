@@ -9,17 +9,18 @@ use serde::{Deserialize, Deserializer};
 use unum_host::collect::PUBLISHED_TABLES;
 use unum_host::{Program, SharedFile, Stamp};
 use unum_proto::model::secrets::{is_secret, is_secret_value};
+use unum_proto::schemas;
 use unum_proto::schemas::current::MEMORY_CONSUMERS;
 use unum_proto::schemas::evidence::{EVENTS, LOG, PLANS};
 use unum_sdk::{Error, NodeKey};
 
 use super::poll::Numbered;
 use super::source_entry::SourceEntry;
-use crate::setup::remedies;
-use crate::sources;
-use crate::sources::budget::Budget;
-use crate::sources::context::{Context, Options, Scope};
-use crate::sources::{Kind, Tls};
+use crate::engines::remedies;
+use crate::readers::budget::Budget;
+use crate::readers::context::{Context, Options, Scope};
+use crate::source::{Kind, Tls};
+use crate::{engines, source};
 
 /// Size limit for the agent's configuration file.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -58,7 +59,7 @@ pub(crate) struct NodeSpec {
     #[serde(default, deserialize_with = "ttl")]
     pub ttl: Option<Duration>,
     /// The push interval of `node_info`.
-    #[serde(default = "interval", deserialize_with = "sources::duration")]
+    #[serde(default = "interval", deserialize_with = "source::duration")]
     pub interval: Duration,
     /// Whether the node represents the host, and publishes `load`, `processes`, `hardware` and `systeminfo`.
     #[serde(default)]
@@ -71,7 +72,7 @@ pub(crate) struct NodeSpec {
     pub discover: bool,
     /// TLS for the HTTP ports of the discovered members.
     #[serde(default)]
-    pub status_tls: sources::Tls,
+    pub status_tls: Tls,
     #[serde(default, rename = "source")]
     pub sources: Vec<SourceEntry>,
 }
@@ -81,7 +82,7 @@ pub(super) fn interval() -> Duration {
 }
 
 fn ttl<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
-    sources::duration(deserializer).map(Some)
+    source::duration(deserializer).map(Some)
 }
 
 /// A configuration file as the agent read it at startup.
@@ -240,7 +241,7 @@ impl NodeSpec {
             let to_error = |why: String| format!("source {name} of node {key}: {why}");
             // A default table that a later version added must not make an existing file invalid.
             let yields = |table: &str| {
-                let is_released = table == "config" || sources::tables::ALL.iter().any(|known| known.name == table);
+                let is_released = table == "config" || schemas::ALL.iter().any(|known| known.name == table);
                 let names_it = |other: &SourceEntry| {
                     other.spec.table.iter().chain(other.spec.tables.iter().flatten()).any(|name| name == table)
                 };
@@ -303,7 +304,7 @@ impl NodeSpec {
                 }
             }
             let Some(program) = program else { continue };
-            let source = sources::open_with(spec, program, context.clone());
+            let source = engines::open_with(spec, program, context.clone());
             let source = Arc::from(source.map_err(|why| to_error(remedies::for_source(spec, why)))?);
             numbered.push(Numbered {
                 number,

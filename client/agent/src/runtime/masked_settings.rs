@@ -2,7 +2,8 @@
 
 use serde::Deserialize;
 
-use crate::sources::{Reading, matches_pattern};
+use crate::readers::metrics::matches as matches_pattern;
+use crate::source::Reading;
 
 /// Case-insensitive setting names, with `*` as a wildcard.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -45,7 +46,7 @@ mod tests {
 
     use super::*;
     use crate::runtime::source_entry::SourceEntry;
-    use crate::sources::Cluster;
+    use crate::source::Cluster;
 
     #[test]
     fn node_and_cluster_settings_that_match_a_mask_pattern_become_secrets() {

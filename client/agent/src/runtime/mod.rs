@@ -4,6 +4,7 @@
 //! `push_loop` that publishes the tables its feeds collect (`host`, `source`, `command_table`). `config`, `config_file`
 //! and `settings` apply `SET CONFIG` changes, `kill` handles `KILL … ON NODE`, and `collectors` runs users' queries.
 
+mod capabilities;
 pub mod check;
 mod cluster;
 mod collectors;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use unum_host::Program;
 use unum_host::collect::{HostTables, info_of_program};
+use unum_host::process::ProcessWatch;
 use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
 use unum_sdk::{NodeDescription, NodeKey, TableSnapshot};
 
@@ -12,7 +13,6 @@ use super::feed::Feeder;
 use super::push_loop::new_ip;
 use super::source_state::Shared;
 use super::update::FeedUpdate;
-use crate::sources::ProcessWatch;
 
 /// The host's latest `node_info`. `None` before the first read.
 pub(super) type HostInfo = watch::Receiver<Option<TableSnapshot>>;

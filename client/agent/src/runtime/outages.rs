@@ -8,7 +8,7 @@ use unum_proto::schemas;
 use unum_sdk::Table;
 
 use super::update::Outage;
-use crate::sources::{Kind, Reading, SourceSpec, TableSelection};
+use crate::source::{Kind, Reading, SourceSpec, TableSelection};
 
 /// The table name that denotes an outage of the whole monitored program.
 const WHOLE_NODE: &str = "";

@@ -12,9 +12,9 @@ use unum_proto::schemas::workload::SESSION_SAMPLES;
 use unum_sdk::{DiagnosticCode, NodeKey, TableSnapshot};
 
 use super::masked_settings::MaskedSettings;
-use crate::sources::budget::{self, Budget};
-use crate::sources::context::{Context, Progress};
-use crate::sources::{Cause, Kind, Missing, Reading, Source, SourceError, SourceSpec, TableSelection, URGENT};
+use crate::readers::budget::{self, Budget};
+use crate::readers::context::{Context, Progress};
+use crate::source::{Cause, Kind, Missing, Reading, Source, SourceError, SourceSpec, TableSelection, URGENT};
 
 /// How often a running poll publishes the tables that it has finished reading. A poll that completes within this time
 /// results in a single push.

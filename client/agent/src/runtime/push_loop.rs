@@ -198,7 +198,7 @@ impl Node {
         if let Some(version) = version {
             self.publisher.set_version(version);
         }
-        for (name, value) in crate::sources::tidb_labels(&tables, &self.configured_labels) {
+        for (name, value) in crate::engines::tidb_labels(&tables, &self.configured_labels) {
             self.publisher.set_label(name, value);
         }
         failed.iter().for_each(|(table, why)| self.refused.add(table, why));
@@ -223,7 +223,7 @@ impl Node {
             }
         }
         if self.publisher.feature_level() < FeatureLevel::V3 {
-            crate::sources::evidence::withhold_restricted(&mut tables);
+            crate::readers::evidence::withhold_restricted(&mut tables);
         }
         if self.publisher.feature_level() < FeatureLevel::V2 {
             tables.iter_mut().for_each(limit_to_level_1);

@@ -10,6 +10,7 @@ use unum_proto::schemas;
 use unum_sdk::TableSnapshot;
 use unum_sdk::config::config_table;
 
+use super::capabilities;
 use super::feed::Feeder;
 use super::lifecycle::Lifecycle;
 use super::logins;
@@ -17,9 +18,10 @@ use super::outages::{self, Outages};
 use super::poll::{self, Numbered, Poll, supervised};
 use super::source_state::{Shared, State, listed};
 use super::update::FeedUpdate;
-use crate::setup::{capability, remedies};
-use crate::sources::budget::{self, SAMPLER};
-use crate::sources::{Cluster, Missing, Reading, SAMPLE_INTERVAL, TableSelection, now_us};
+use crate::engines::remedies;
+use crate::readers::budget::{self, SAMPLER};
+use crate::readers::samples::SAMPLE_INTERVAL;
+use crate::source::{Cluster, Missing, Reading, TableSelection, now_us};
 
 /// Maximum backoff before a failing source is retried.
 const BACK_OFF_MAX: Duration = Duration::from_secs(60);
@@ -163,8 +165,13 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         if state.failures == 0 {
             let gaps: Vec<_> = state.problems.iter().chain(&state.unavailable).collect();
             let allow_collectors = source.context.options().collector.is_some();
-            state.capabilities =
-                Some(capability::column(source.spec.kind, source.allow_kill, allow_collectors, &source.wanted, &gaps));
+            state.capabilities = Some(capabilities::column(
+                source.spec.kind,
+                source.allow_kill,
+                allow_collectors,
+                &source.wanted,
+                &gaps,
+            ));
         }
         state.costs = source.budget.rows(&source.name);
         shared.set_state(source.number, state.clone()).await;

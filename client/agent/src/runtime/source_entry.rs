@@ -12,8 +12,9 @@ use unum_proto::schemas::current::MEMORY_CONSUMERS;
 use unum_proto::schemas::processlist;
 
 use super::masked_settings::MaskedSettings;
-use crate::sources::context::Options;
-use crate::sources::{Kind, SourceSpec, TableSelection, pprof};
+use crate::engines::pprof;
+use crate::readers::context::Options;
+use crate::source::{Kind, SourceSpec, TableSelection};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SourceEntry {

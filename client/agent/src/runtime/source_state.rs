@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use unum_host::process::CpuMeter;
+use unum_host::process::ProcessFacts;
 use unum_proto::model::Row;
 use unum_proto::schemas;
 use unum_proto::schemas::current::{SOURCE_COSTS, SOURCE_PROBLEMS};
@@ -16,7 +17,7 @@ use super::config::table_with_facts;
 use super::logins::Logins;
 use super::poll::Numbered;
 use super::settings::add_option_values;
-use crate::sources::{Facts, Missing, ProcessFacts, now_us};
+use crate::source::{Facts, Missing, now_us};
 
 /// Length limit for a source's status message.
 const MESSAGE_CHARS_MAX: usize = 4_000;

@@ -12,6 +12,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use unum_host::collect::{HostTables, PROCESSES_DEFAULT, host_ip};
+use unum_host::process::ProcessWatch;
 use unum_host::{Program, signal};
 use unum_sdk::{Client, Error, NodeDescription, NodeKey, state_directory};
 
@@ -27,7 +28,6 @@ use super::source_state::Shared;
 use super::{collectors, host, kill, node_info, source, warnings};
 use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher, state_answers};
-use crate::sources::ProcessWatch;
 
 /// How often the configuration file is checked for changes.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);

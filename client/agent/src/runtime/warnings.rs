@@ -1,13 +1,14 @@
 //! Warnings about agent settings that are accepted, but are ignored or cannot work.
 
+use unum_host::identity_warnings;
 use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
 
 use super::manifest::NodeSpec;
 use super::push_loop::ttl_of;
 use super::source_entry::SourceEntry;
-use crate::setup::{identity_warnings, malformed_query};
-use crate::sources::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
-use crate::sources::{Reading, SourceSpec};
+use crate::engines::address::malformed_query;
+use crate::source::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
+use crate::source::{Reading, SourceSpec};
 
 const SERVERS: &[Kind] = &[Mysql, Postgres, Redis, Tidb, Pd, Tikv, Prometheus];
 const METRICS: &[Kind] = &[Tidb, Pd, Tikv, Prometheus];

@@ -17,16 +17,16 @@ use unum_host::Program;
 use unum_sdk::Error;
 
 use super::add::AddArgs;
-use super::capability::Capability;
+use super::collectors;
 use super::service::Service;
 use super::system_login::SystemLogin;
-use super::system_user::SystemUser;
 use super::target::{REDIS_DEFAULT_USER, Target};
-use super::{collectors, remedies};
-use crate::runtime::check::{Print, SCRIPT_TIMEOUT, within};
-use crate::sources::context::Options;
-use crate::sources::grants::Accounts;
-use crate::sources::{Kind, SourceError, SourceSpec, Tls, accounts};
+use crate::engines::{accounts, remedies};
+use crate::readers::context::Options;
+use crate::readers::system_user::SystemUser;
+use crate::runtime::check::{Print, SCRIPT_TIMEOUT};
+use crate::source::grants::Accounts;
+use crate::source::{Capability, Kind, SourceError, SourceSpec, Tls, within};
 
 /// The variable that holds the administrator's password.
 pub const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
@@ -71,7 +71,7 @@ pub(super) enum Request {
     Grant { access: Access, password: Option<String>, exclude_databases: Vec<String>, allow_kill: bool },
     /// Asks the user for the account's password, and returns it.
     Prompt,
-    /// Changes the server's settings, and returns [`crate::sources::grants::Configured`]. Needs `--configure`.
+    /// Changes the server's settings, and returns [`crate::source::grants::Configured`]. Needs `--configure`.
     Configure(Access),
     /// Lets the agent's service read the system's logs, and describes the change, if any. Needs `--configure`.
     AllowLogs,

@@ -6,8 +6,8 @@ use unum_proto::schemas::evidence::SESSION_ACTIVITY;
 use unum_sdk::{DiagnosticCode, Error};
 
 use crate::runtime::check::Print;
-use crate::sources::grants::{Script, native_client};
-use crate::sources::{Kind, Missing};
+use crate::source::grants::{Script, native_client};
+use crate::source::{Kind, Missing};
 
 /// Notes the gaps that `script` does not close, and prints `script`. `admin` has already tried to run it.
 pub(super) fn advise(

@@ -11,15 +11,15 @@ use unum_sdk::{DiagnosticCode, Error};
 use super::add::path_value;
 use super::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, Origin, Prompt, Request, variable};
 use super::advice::advise;
-use super::capability::Capability;
+use super::collectors;
 use super::edit::{AgentFile, name};
 use super::source_edit::{Change, changed};
 use super::target::Target;
-use super::{collectors, remedies};
-use crate::runtime::check::{self, Print, SCRIPT_TIMEOUT, within};
+use crate::engines::{accounts, remedies};
+use crate::runtime::check::{self, Print, SCRIPT_TIMEOUT};
 use crate::runtime::manifest::NodeSpec;
-use crate::sources::grants::{Script, native_client};
-use crate::sources::{Kind, Missing, SourceError, accounts};
+use crate::source::grants::{Script, native_client};
+use crate::source::{Capability, Kind, Missing, SourceError, within};
 
 /// The arguments of `unum database allow`.
 #[derive(Debug, Args)]

@@ -8,10 +8,10 @@ use super::administrator::{Access, Admin, Request, variable};
 use super::edit::{AgentFile, name};
 use super::source_edit::{Change, changed};
 use super::target::{Target, sanitize};
+use crate::readers::collector::{self, Account};
 use crate::runtime::check::Print;
 use crate::runtime::manifest::NodeSpec;
-use crate::sources::collector::{self, Account};
-use crate::sources::{Kind, Secret};
+use crate::source::{Kind, Secret};
 
 const PASSWORD_VARIABLE: &str = "UNUM_COLLECTOR_PASSWORD";
 

@@ -12,9 +12,9 @@ use unum_proto::owner_only;
 use unum_sdk::Error;
 use url::Url;
 
-use super::target::{has_inline_password, server};
+use crate::engines::address::{has_inline_password, server};
 use crate::runtime::manifest::{FILE_BYTES_MAX, File, HEADER, NodeSpec};
-use crate::sources::Secret;
+use crate::source::Secret;
 
 /// An agent's configuration file, which need not exist yet.
 #[derive(Debug)]

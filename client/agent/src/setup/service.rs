@@ -4,7 +4,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::Command;
 
-use super::system_user::{SystemUser, process_status};
+use crate::readers::system_user::{SystemUser, process_status};
 
 /// The group that may read the databases' log files on Debian, and the journal.
 const LOG_GROUP: &str = "adm";

@@ -5,10 +5,11 @@
 use unum_host::Program;
 
 use super::administrator::login;
-use super::system_user::SystemUser;
 use super::target::Target;
-use crate::sources::context::Options;
-use crate::sources::{Kind, SourceError, SourceSpec, accounts};
+use crate::engines::accounts;
+use crate::readers::context::Options;
+use crate::readers::system_user::SystemUser;
+use crate::source::{Kind, SourceError, SourceSpec};
 
 /// Where distributions put their sockets. Any user could create one in `/tmp`.
 const POSTGRES_DIRECTORY: &str = "/run/postgresql";

@@ -6,8 +6,9 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 use unum_sdk::Invalid;
 use url::Url;
 
-use super::detect::{self, Protocol};
-use crate::sources::Kind;
+use crate::engines::address::{has_inline_password, malformed_query, parameter, port, server, socket_file};
+use crate::engines::detect::{self, Protocol};
+use crate::source::Kind;
 
 const DEFAULT_USER: &str = "unum";
 
@@ -26,49 +27,6 @@ pub(super) struct Target {
     pub user: String,
     /// Has no user or password.
     url: Url,
-}
-
-fn parameter(url: &Url, names: &[&str]) -> Option<String> {
-    url.query_pairs().find(|(name, _)| names.contains(&&**name)).map(|(_, value)| value.into_owned())
-}
-
-pub(super) fn default_port(kind: Kind) -> Option<u16> {
-    match kind {
-        Kind::Mysql => Some(3306),
-        Kind::Postgres => Some(5432),
-        Kind::Redis => Some(6379),
-        _ => None,
-    }
-}
-
-fn port(kind: Kind, url: &Url) -> Option<u16> {
-    let default = default_port(kind)?;
-    Some(url.port().or_else(|| parameter(url, &["port"])?.parse().ok()).unwrap_or(default))
-}
-
-/// The path of a MySQL or Redis socket. Unlike PostgreSQL's, it does not depend on a port.
-fn socket_file(kind: Kind, url: &Url) -> Option<String> {
-    match kind {
-        Kind::Mysql => parameter(url, &["socket"]),
-        Kind::Redis if !url.has_host() => Some(url.path().into()),
-        _ => None,
-    }
-}
-
-/// `HOST:PORT`, unless the URL selects a Unix socket or is not a database's.
-pub(super) fn tcp_address(kind: Kind, url: &Url) -> Option<String> {
-    let host = url.host_str().filter(|host| !host.starts_with('%') && parameter(url, &["socket", "host"]).is_none())?;
-    Some(format!("{host}:{}", port(kind, url)?))
-}
-
-/// Identifies the server of a URL, whatever its user and database.
-pub(super) fn server(kind: Kind, url: &Url) -> Option<String> {
-    let socket = || {
-        let path = parameter(url, &["socket", "host"]).unwrap_or_else(|| url.host_str().unwrap_or(url.path()).into());
-        Some(format!("{path}:{}", port(kind, url)?))
-    };
-    let address = tcp_address(kind, url).map(|address| address.replace("localhost:", "127.0.0.1:"));
-    address.or_else(|| socket_file(kind, url)).or_else(socket)
 }
 
 /// Replaces the characters that node IDs cannot contain.
@@ -311,32 +269,6 @@ pub fn url_examples() -> Vec<Vec<u8>> {
         .to_vec()
 }
 
-/// Whether a URL has a password before its host. Also recognizes passwords that make the URL invalid.
-pub(super) fn has_inline_password(url: &str) -> bool {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    rest.rsplit_once('@').is_some_and(|(login, _)| login.contains(':'))
-}
-
-/// Describes a wrong separator in a database URL's parameters, which a driver may ignore or misread.
-pub(crate) fn malformed_query(url: &str) -> Option<Invalid> {
-    let rest = url.split_once("://")?.1.rsplit('@').next()?;
-    let (base, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let joins =
-        |text: &str, separators: &[char]| text.split_once(separators).is_some_and(|(_, next)| next.contains('='));
-    // The values of these parameters are free text.
-    let mut pairs = query.split('&').filter(|pair| !pair.starts_with("options=") && !pair.starts_with("pass"));
-    let cause = match query {
-        _ if joins(base, &['&', ';']) => "the URL's parameters do not start with ?",
-        _ if base.ends_with('\\') || query.contains("\\&") => "the URL has a backslash before ? or &",
-        _ if query.contains("&amp;") => "the URL has &amp; instead of &",
-        _ if pairs.clone().any(|pair| joins(pair, &['?'])) => "the URL has a second ?",
-        _ if pairs.clone().any(|pair| pair.contains(" =")) => "the URL has a space before =",
-        _ if pairs.any(|pair| joins(pair, &[';', ',', ' '])) => "the URL's parameters are not separated by &",
-        _ => return None,
-    };
-    Some(Invalid::new(cause, "write ?NAME=VALUE&NAME=VALUE, with the whole URL in quotes"))
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -344,16 +276,6 @@ mod tests {
     use redis::IntoConnectionInfo;
 
     use super::*;
-
-    #[test]
-    fn only_wrong_separators_make_a_query_malformed() {
-        for end in ["?a=1?b=2", "??a=1", "&a=1", ";a=1", "?a=1;b=2", "?a=1,b=2", "?a=1&amp;b=2", "\\?a=1"] {
-            assert!(malformed_query(&format!("postgres://db/app{end}")).is_some(), "{end}");
-        }
-        for rest in ["db/r&d", "db?a=1&b=2,3", "db?options=-c a=1", "u:a?b?c=@db", "db?password=a;b="] {
-            assert!(malformed_query(&format!("postgres://{rest}")).is_none(), "{rest}");
-        }
-    }
 
     #[tokio::test]
     async fn entry_urls_are_separated_from_their_passwords() {

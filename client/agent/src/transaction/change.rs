@@ -5,12 +5,12 @@ use std::time::Duration;
 use unum_proto::model::secrets::MASK;
 use unum_sdk::config::{ConfigOutcome, ConfigUpdate};
 
-use super::adapter::{Adapter, Fault, Snapshot, Written};
 use super::machine::{Machine, Results, Unreachable, attempt_of, is_success, keys_of, listed};
 use super::record::{Record, State};
-use super::setting::Value;
 use super::stop_point::stop_if_planted;
-use crate::sources::{Persistence, Updated};
+use crate::source::adapter::{Adapter, Fault, Snapshot, Written};
+use crate::source::setting::Value;
+use crate::source::{Persistence, Updated};
 
 /// How often a change is written. It starts over without the keys that the server adjusted, and after complaints that
 /// turn out to have another cause.

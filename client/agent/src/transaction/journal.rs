@@ -14,7 +14,7 @@ use unum_sdk::config::{ConfigUpdate, UnconfirmedChange};
 use unum_sdk::{NodeKey, state_directory};
 
 use super::record::{Record, State};
-use super::setting::Value;
+use crate::source::setting::Value;
 
 /// The number of records that are kept, besides unfinished and unconfirmed ones.
 const RECORDS_MAX: usize = 100;

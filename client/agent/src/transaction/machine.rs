@@ -7,12 +7,12 @@ use unum_proto::model::ChangeId;
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 use unum_sdk::config::{ConfigOutcome, ConfigUpdate, UnconfirmedChange};
 
-use super::adapter::{Adapter, Target};
 use super::journal::{Disk, Journal};
 use super::record::State;
 use super::stop_point::stop_if_planted;
 use super::undo::Undone;
-use crate::sources::Updated;
+use crate::source::Updated;
+use crate::source::adapter::{Adapter, Target};
 
 /// The number of keys or problems that one message lists.
 const LISTED_MAX: usize = 5;

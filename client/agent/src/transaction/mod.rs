@@ -1,14 +1,12 @@
 //! `SET CONFIG` as a transaction: record the state, write, check, and undo if a check fails.
 //!
-//! One `Machine` serves every database and file. It knows nothing about engines, and an [`Adapter`] has no policy.
+//! One `Machine` serves every database and file. It knows nothing about engines, and an [`Adapter`](crate::source::adapter::Adapter) has no policy.
 //! `docs/design/config-transactions.md` has the steps and the recovery rules.
 
-mod adapter;
 mod change;
 mod journal;
 mod machine;
 mod record;
-mod setting;
 mod stop_point;
 #[cfg(test)]
 mod tests;
@@ -22,12 +20,11 @@ use unum_proto::model::ChangeId;
 use unum_sdk::NodeKey;
 use unum_sdk::config::{ConfigOutcome, ConfigUpdate, ReportDetails, UnconfirmedChange};
 
-pub use self::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
 use self::journal::{Journal, JournalFile};
 use self::machine::Machine;
 pub(crate) use self::machine::{Outcomes, deferred};
-pub use self::setting::{Setting, Settings, Value};
-use crate::sources::Updated;
+use crate::source::Updated;
+use crate::source::adapter::Target;
 
 /// What each key adds to the time limit of a change or an undo.
 const LIMIT_PER_KEY: Duration = Duration::from_millis(250);

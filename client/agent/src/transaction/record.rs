@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::ChangeId;
 
-use super::adapter::{Goal, Snapshot};
-use super::setting::Settings;
-use crate::sources::now_us;
+use crate::source::adapter::{Goal, Snapshot};
+use crate::source::now_us;
+use crate::source::setting::Settings;
 
 /// How long after a write other differences still count as its side effects. After a longer interruption, they may be
 /// somebody else's work, such as the `read_only = OFF` of a failover.

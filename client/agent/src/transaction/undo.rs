@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use unum_proto::model::secrets::{MASK, redacted};
 use unum_sdk::config::{ConfigOutcome, ConfigUpdate};
 
-use super::adapter::{Adapter, Fault, Goal, Remarks, Snapshot};
 use super::machine::{Machine, Results, Unreachable, attempt_of, keys_of, listed};
 use super::record::{Record, State};
-use super::setting::Value;
 use super::stop_point::stop_if_planted;
-use crate::sources::Updated;
+use crate::source::Updated;
+use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot};
+use crate::source::setting::Value;
 
 /// The first pass writes the requested keys. The others write whatever still differs, because restoring one setting
 /// can restore or change another.

@@ -16,8 +16,8 @@ use super::feed::Feeder;
 use super::poll::Numbered;
 use super::push_loop::Node;
 use super::update::{FeedUpdate, Outage};
-use crate::sources::collector::{self, Account, Answer, Failure};
-use crate::sources::{SourceSpec, now_us};
+use crate::readers::collector::{self, Account, Answer, Failure};
+use crate::source::{SourceSpec, now_us};
 
 /// The pause before a result is pushed again.
 const PUSH_PAUSE: Duration = Duration::from_secs(1);

@@ -12,8 +12,9 @@ use unum_sdk::config::{ConfigOutcome, ConfigTransactions, ConfigUpdate, ReportDe
 use super::Setter;
 use super::file::{DatabaseFile, Running};
 use crate::runtime::poll::Numbered;
-use crate::sources::{Kind, Source, Updated};
-use crate::transaction::{Adapter, Fault, Goal, Outcomes, Remarks, Snapshot, Target, Transactions, Written};
+use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
+use crate::source::{Kind, Source, Updated};
+use crate::transaction::{Outcomes, Transactions};
 
 /// The base time limit for a change with its checks and, if necessary, its undo.
 const LIMIT: Duration = Duration::from_secs(60);

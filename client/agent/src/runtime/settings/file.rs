@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use unum_host::Program;
 use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigUpdate};
 
-use super::option_files::{self, OptionFiles, Placement, Server};
 use crate::config::file::{ConfigFile, Format, redis_name};
+use crate::config::option_files::{self, OptionFiles, Placement, Server};
+use crate::readers::context::Context;
+use crate::readers::settings::spelled_like;
 use crate::runtime::poll::Numbered;
-use crate::sources::context::Context;
-use crate::sources::{Facts, Kind, Persistence, Updated, spelled_like};
-use crate::transaction::{Goal, Remarks, Settings, Value};
+use crate::source::adapter::{Goal, Remarks};
+use crate::source::setting::{Settings, Value};
+use crate::source::{Facts, Kind, Persistence, Updated};
 
 /// The running values of a source's settings.
 pub(super) type Running = BTreeMap<String, String>;

@@ -5,7 +5,6 @@
 
 mod database;
 mod file;
-mod option_files;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +25,7 @@ use super::source::read;
 use super::source_state::Shared;
 use super::update::FeedUpdate;
 use crate::config::SettableKeys;
-use crate::sources::{Facts, Kind, Persistence, TableSelection, Updated};
+use crate::source::{Facts, Kind, Persistence, TableSelection, Updated};
 use crate::transaction::{Outcomes, deferred};
 
 /// The base time limit for a source without transactions to apply the keys of a change. `SET_LIMIT_PER_4_KEYS` is added

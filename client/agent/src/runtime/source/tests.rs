@@ -5,11 +5,11 @@ use unum_host::Program;
 use unum_sdk::{NodeKey, Table};
 
 use super::*;
+use crate::readers::budget::Budget;
+use crate::readers::context::{Context, Options};
 use crate::runtime::feed::{RefreshTrigger, feeds};
 use crate::runtime::masked_settings::MaskedSettings;
-use crate::sources::budget::Budget;
-use crate::sources::context::{Context, Options};
-use crate::sources::{Kind, SetOutcome, Source, SourceError, SourceSpec};
+use crate::source::{Kind, SetOutcome, Source, SourceError, SourceSpec};
 
 /// Panics at `replication`, and hangs at `status` after its first read.
 #[derive(Debug)]

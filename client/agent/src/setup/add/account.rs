@@ -7,14 +7,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use unum_sdk::Error;
 
 use super::{Addition, Environment, SHELL_QUOTING, entry_without_password};
-use crate::runtime::check::{SCRIPT_TIMEOUT, within};
+use crate::engines::{accounts, remedies};
+use crate::readers::context::Options;
+use crate::runtime::check::SCRIPT_TIMEOUT;
 use crate::setup::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, PasswordFacts, Request};
-use crate::setup::capability::Capability;
-use crate::setup::remedies;
 use crate::setup::target::REDIS_DEFAULT_USER;
-use crate::sources::context::Options;
-use crate::sources::grants::{Script, random_bytes};
-use crate::sources::{Kind, SourceSpec, accounts};
+use crate::source::grants::{Script, random_bytes};
+use crate::source::{Capability, Kind, SourceSpec, within};
 
 pub(in crate::setup) fn new_password() -> Result<String, Error> {
     // The suffix satisfies policies that require each class of characters.

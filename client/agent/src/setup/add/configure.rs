@@ -4,10 +4,10 @@ use unum_proto::schemas::evidence::LOG;
 use unum_sdk::{DiagnosticCode, Error};
 
 use super::Addition;
+use crate::readers::context::Context;
 use crate::setup::administrator::{Access, Admin, Request};
-use crate::sources::context::Context;
-use crate::sources::grants::{Configured, Script};
-use crate::sources::{Missing, SourceError, SourceSpec};
+use crate::source::grants::{Configured, Script};
+use crate::source::{Missing, SourceError, SourceSpec};
 
 fn failed(why: SourceError) -> Error {
     Error::Refused(format!("the database was added, but --configure is incomplete: {why}"))

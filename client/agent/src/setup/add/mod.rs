@@ -20,11 +20,12 @@ use super::administrator::{Prompt, Request, login, variable};
 use super::advice::advise;
 use super::edit::{AgentFile, name};
 use super::target::{Target, sanitize};
-use super::{collectors, identity_warnings, remedies};
+use super::{collectors, identity_warnings};
+use crate::engines::remedies;
 use crate::runtime::check::{self, Print};
 use crate::runtime::manifest::{File, NodeSpec};
 use crate::runtime::warnings;
-use crate::sources::{Kind, Secret, SourceError, SourceSpec};
+use crate::source::{Kind, Secret, SourceError, SourceSpec};
 
 const PASSWORD_VARIABLE: &str = "UNUM_DB_PASSWORD";
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use unum_sdk::config::{ConfigOutcome, ConfigRequest, ConfigUpdate};
 
 use super::server::{Server, Values};
-use crate::sources::Updated;
+use crate::source::Updated;
 use crate::transaction::journal::Journal;
 use crate::transaction::machine::Machine;
 

@@ -5,7 +5,7 @@ use unum_sdk::config::{ConfigOutcome, ConfigUpdate};
 
 use super::agent::{Agent, change, guarded, rollback, text};
 use super::server::{Crash, Values, started_with};
-use crate::sources::Updated;
+use crate::source::Updated;
 
 /// Each change, and how the outcomes of its keys begin.
 const CHANGES: [&[(&str, &str, &str)]; 7] = [

@@ -8,9 +8,10 @@ use tokio::sync::Notify;
 use unum_proto::model::ChangeId;
 use unum_sdk::config::{ConfigOutcome, ConfigUpdate};
 
-use crate::sources::Updated;
+use crate::source::Updated;
+use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
+use crate::source::setting::{Setting, Value};
 use crate::transaction::journal::Disk;
-use crate::transaction::{Adapter, Fault, Goal, Remarks, Setting, Snapshot, Target, Value, Written};
 
 pub(super) type Values = BTreeMap<String, String>;
 

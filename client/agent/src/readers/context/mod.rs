@@ -1,0 +1,361 @@
+//! What a source shares with the runtime besides the result of a poll: options, progress and evidence.
+
+mod log;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use serde::Deserialize;
+use unum_host::Program;
+use unum_proto::model::TableSnapshot;
+use unum_proto::schemas::evidence::{ERRORS, EVENTS, LOG, PLANS};
+
+use self::log::{Following, KnownLogs};
+use super::evidence::{Event, Evidence, LogEntry, Plan};
+use super::identity::Servers;
+use super::logs::{LogFormat, Record};
+use super::redact::{Catalog, Installation};
+use crate::parsers::Columns;
+use crate::source::{Kind, Missing, Reading, SourceSpec, TableSelection};
+
+/// The time limit for reading a local server's configuration files or log.
+const FILES_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// After a poll, the log is read for up to half of the source's interval, or for this time if that is longer.
+const LOG_TIME_MIN: Duration = Duration::from_secs(2);
+
+/// Source options that cannot be added to [`SourceSpec`], because that struct is already part of the released API.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Options {
+    /// The database's log file, or a directory of them.
+    pub error_log: Option<PathBuf>,
+    /// Whether to collect execution plans.
+    pub plans: bool,
+    /// The declared columns of a command or file source.
+    pub schema: Option<Columns>,
+    pub scope: Option<Scope>,
+    /// Patterns of the PostgreSQL databases to which the agent does not connect.
+    pub exclude_databases: Vec<String>,
+    /// Overrides whether the database runs on this host, for misleading addresses such as that of a tunnel.
+    pub local: Option<bool>,
+    /// An earlier release whose rows the source publishes in PostgreSQL's `table_sizes` and `sequence_usage`, and in
+    /// MariaDB's `processlist`.
+    pub compatibility: Option<Release>,
+    /// The trusted PostgreSQL schemas in which the agent's queries look up names. Empty means only `pg_catalog`.
+    pub search_path: Vec<String>,
+    /// The server time that the source's collectors may use, in percent of one core.
+    pub cost_budget: Option<f64>,
+    /// Whether to redact log messages. Defaults to the source's `redact`.
+    pub redact_logs: Option<bool>,
+    /// A directory that only this source uses. It may not exist yet.
+    pub state_dir: Option<PathBuf>,
+    /// The systemd unit whose journal holds the database's log.
+    pub journal_unit: Option<String>,
+    /// The account that runs the queries of `CREATE COLLECTOR`. Without it, none run.
+    pub collector: Option<super::collector::Account>,
+    /// Whether the source has `kind = "pprof"`. [`Kind`] cannot gain a variant, so its spec says `Prometheus`.
+    pub is_pprof: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+pub(crate) enum Release {
+    #[serde(rename = "0.2")]
+    V0_2,
+    #[serde(rename = "0.3")]
+    V0_3,
+}
+
+impl Options {
+    /// The source's kind, as `agent.toml` names it.
+    pub(crate) fn kind_name(&self, spec: &SourceSpec) -> String {
+        if self.is_pprof { crate::engines::pprof::KIND.to_owned() } else { spec.kind.to_string() }
+    }
+
+    /// Whether the database's processes and files are on this host.
+    pub(crate) fn is_local(&self, spec: &SourceSpec) -> bool {
+        self.local.unwrap_or_else(|| spec.is_local())
+    }
+
+    pub(crate) fn excludes(&self, database: &str) -> bool {
+        self.exclude_databases.iter().any(|pattern| super::metrics::matches(pattern, database))
+    }
+}
+
+/// Whether a source describes one member of a TiDB cluster or the whole cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Scope {
+    Server,
+    Cluster,
+}
+
+/// The finished part of a poll. It survives the poll's cancellation.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    pub reading: Reading,
+    /// The tables that the poll has started to read, in order, each with its start time.
+    pub begun: Vec<(&'static str, Instant)>,
+}
+
+tokio::task_local! {
+    /// Marks a task that is running a regular poll. Set by [`Context::observe`].
+    static OBSERVED: ();
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Context(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    kind: Kind,
+    options: Options,
+    /// The source's `tables` option.
+    named: Vec<String>,
+    state: Mutex<State>,
+    servers: Servers,
+    following: tokio::sync::Mutex<Following>,
+    /// The configuration for which a saved log position is valid.
+    log_owner: String,
+    log_time_max: Duration,
+    /// Held by the thread that runs [`Context::read_files`].
+    reading_files: Arc<tokio::sync::Mutex<()>>,
+    /// Held by the thread that uses the state directory, which must not wait for the server's files.
+    using_state_dir: Arc<tokio::sync::Mutex<()>>,
+}
+
+#[derive(Debug)]
+struct State {
+    progress: Progress,
+    evidence: Evidence,
+    logs: KnownLogs,
+    /// The tables that have been built at least once from the collected log entries, events and plans.
+    published: BTreeSet<&'static str>,
+    unavailable: BTreeMap<&'static str, Vec<Missing>>,
+    periods: BTreeMap<&'static str, u32>,
+}
+
+/// Runs `work` on a thread that holds `turn`. Returns `None` if it does not finish in time.
+async fn run_blocking<T: Send + 'static>(
+    turn: &Arc<tokio::sync::Mutex<()>>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let turn = Arc::clone(turn);
+    let run = async move {
+        let turn = turn.lock_owned().await;
+        let thread = tokio::task::spawn_blocking(move || {
+            let result = work();
+            drop(turn);
+            result
+        });
+        thread.await.ok()
+    };
+    tokio::time::timeout(FILES_TIMEOUT, run).await.ok().flatten()
+}
+
+/// The methods that a source calls.
+impl Context {
+    pub(crate) fn new(spec: &SourceSpec, options: Options) -> Self {
+        let mut evidence = Evidence::new(spec, options.plans);
+        evidence.redacts_logs = options.redact_logs.unwrap_or(spec.redact);
+        let state = Mutex::new(State {
+            progress: Progress::default(),
+            evidence,
+            logs: KnownLogs::default(),
+            published: BTreeSet::new(),
+            unavailable: BTreeMap::new(),
+            periods: BTreeMap::new(),
+        });
+        let named = spec.tables.clone().unwrap_or_default();
+        let log_owner = format!("{:?}", (spec.address(), options.local, &options.error_log, &options.journal_unit));
+        Self(Arc::new(Shared {
+            kind: spec.kind,
+            options,
+            named,
+            state,
+            servers: Servers::default(),
+            following: tokio::sync::Mutex::default(),
+            log_owner,
+            log_time_max: (spec.interval / 2).max(LOG_TIME_MIN),
+            reading_files: Arc::default(),
+            using_state_dir: Arc::default(),
+        }))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // A source's panic fails only its poll.
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn options(&self) -> &Options {
+        &self.0.options
+    }
+
+    /// The servers that have answered at the source's address.
+    pub(crate) fn servers(&self) -> &Servers {
+        &self.0.servers
+    }
+
+    /// Whether the configuration asks for this table explicitly.
+    pub(crate) fn is_requested(&self, table: &str) -> bool {
+        self.0.named.iter().any(|name| name == table)
+            || (table == PLANS.name && self.options().plans)
+            || ([LOG.name, ERRORS.name].contains(&table) && self.options().names_log())
+    }
+
+    /// Records that the poll is starting to read `table`, and moves the finished tables from `reading` to the runtime,
+    /// which may publish them immediately.
+    pub(crate) fn begin(&self, table: &'static str, reading: &mut Reading) {
+        if OBSERVED.try_with(|()| ()).is_ok() {
+            let progress = &mut self.state().progress;
+            progress.begun.push((table, Instant::now()));
+            progress.reading.append(reading);
+        }
+    }
+
+    /// Records an event. Repeating it changes only its duration.
+    pub(crate) fn event(&self, event: Event) {
+        self.state().evidence.add_event(event);
+    }
+
+    /// Records an entry of a log that the source reads itself.
+    pub(crate) fn log(&self, entry: LogEntry, format: &LogFormat) {
+        self.state().evidence.add(Record::Log(entry), format, false);
+    }
+
+    /// The number of failed writes that the log has reported.
+    pub(crate) fn failed_writes(&self) -> u64 {
+        self.state().evidence.failed_writes()
+    }
+
+    pub(crate) fn plan(&self, plan: Plan) {
+        self.state().evidence.add_plan(plan);
+    }
+
+    /// Whether [`Self::plan`] would need this plan's text.
+    pub(crate) fn would_store(&self, plan: &Plan) -> bool {
+        self.state().evidence.would_store(plan)
+    }
+
+    /// Overrides how often tables are read, in poll intervals.
+    pub(crate) fn set_periods(&self, periods: BTreeMap<&'static str, u32>) {
+        self.state().periods = periods;
+    }
+
+    /// Loads the server's message formats, which make redacted messages readable. Unchanged files are read only once.
+    /// Returns false after a timeout; a later call then finds the result.
+    pub(crate) async fn load_messages(&self, installation: Installation) -> bool {
+        let kind = self.0.kind;
+        let Some(catalog) = self.read_files(move || Catalog::load(kind, &installation)).await else { return false };
+        self.state().evidence.catalog = Some(catalog);
+        true
+    }
+
+    /// Redacts the message of a failed statement, as MySQL's `performance_schema` reports it.
+    pub(crate) fn error_message(&self, code: u64, statement: Option<&str>, message: &str) -> String {
+        self.state().evidence.error_message(code, statement, message)
+    }
+
+    /// Runs a blocking read of the server's files. Returns `None` if it does not finish in time. A hung mount holds at
+    /// most one thread per source.
+    pub(crate) async fn read_files<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+        run_blocking(&self.0.reading_files, read).await
+    }
+
+    /// Reports optional data as missing if the configuration asks for it, and otherwise as unavailable.
+    pub(crate) fn lacks(&self, missing: Missing, reading: &mut Reading) {
+        if self.is_requested(missing.table) { reading.missing.push(missing) } else { self.unavailable(missing) }
+    }
+
+    /// Reports optional data that the server does not provide, until the table's next poll. The source stays `ok`.
+    pub(crate) fn unavailable(&self, missing: Missing) {
+        let mut state = self.state();
+        let known = state.unavailable.entry(missing.table).or_default();
+        if !known.contains(&missing) {
+            known.push(missing);
+        }
+    }
+}
+
+/// The methods that the runtime calls.
+impl Context {
+    /// The tables that are due, given when each was last read.
+    pub(crate) fn due(
+        &self,
+        tables: &TableSelection,
+        read_at: &BTreeMap<&'static str, Instant>,
+        spec: &SourceSpec,
+    ) -> TableSelection {
+        let (by_default, state) = (tables.due(read_at), self.state());
+        tables.clone().without(|table| match state.periods.get(table) {
+            Some(polls) => !spec.is_due(read_at.get(table).copied(), *polls),
+            None => !by_default.has(table),
+        })
+    }
+
+    /// The time between two reads of `table`, unless the cost budget extends it.
+    pub(crate) fn period(&self, table: &str, spec: &SourceSpec) -> Duration {
+        let polls = self.state().periods.get(table).copied();
+        polls.map_or_else(|| TableSelection::pause(table).max(spec.interval), |polls| spec.period(polls))
+    }
+
+    /// Runs `poll` and returns its result with the progress that `begin` recorded. In other reads of the source, such
+    /// as for `SET CONFIG`, `begin` leaves the tables in the caller's `Reading`.
+    pub(crate) async fn observe<T>(&self, wanted: &TableSelection, poll: impl Future<Output = T>) -> (T, Progress) {
+        self.state().unavailable.retain(|table, _| !wanted.has(table));
+        let result = OBSERVED.scope((), poll).await;
+        (result, std::mem::take(&mut self.state().progress))
+    }
+
+    /// The tables that the running poll has finished, except those already `published`.
+    pub(crate) fn finished_tables(&self, published: &[TableSnapshot]) -> Vec<TableSnapshot> {
+        self.state().progress.reading.tables.iter().filter(|table| !published.contains(table)).cloned().collect()
+    }
+
+    pub(crate) fn unavailable_data(&self) -> Vec<Missing> {
+        self.state().unavailable.values().flatten().cloned().collect()
+    }
+
+    /// Reads the log, and adds the tables built from log entries, events and plans to `reading`. If `is_complete`
+    /// is false, adds only the tables that do not depend on the database.
+    pub(crate) async fn add_evidence(
+        &self,
+        program: &Program,
+        wanted: &TableSelection,
+        is_complete: bool,
+        reading: &mut Reading,
+    ) {
+        let mut tables = vec![EVENTS.name];
+        tables.extend(is_complete.then_some(PLANS.name));
+        let log = self.current_log(is_complete).await;
+        match log.filter(|_| [LOG, ERRORS, EVENTS, PLANS].iter().any(|table| wanted.has(table.name))) {
+            Some(log) => {
+                let format = log.format;
+                // The server may have stopped writing to a file that was found earlier.
+                let lost =
+                    self.unavailable_data().iter().chain(&reading.missing).find(|gap| gap.table == LOG.name).cloned();
+                let (is_read, problem) = match lost.filter(|_| !self.options().names_log()) {
+                    Some(lost) => (false, Some(lost)),
+                    None => self.read_log(program, log).await,
+                };
+                let filled = [LOG.name].into_iter().chain(format.counts_errors.then_some(ERRORS.name));
+                for table in filled.filter(|table| wanted.has(table)) {
+                    tables.extend(is_read.then_some(table));
+                    let Some(missing) = problem.clone().map(|problem| Missing { table, ..problem }) else { continue };
+                    if reading.missing.contains(&missing) {
+                        continue;
+                    }
+                    let has_stale_rows = !is_read && self.state().published.contains(table);
+                    if has_stale_rows { reading.missing.push(missing) } else { self.lacks(missing, reading) }
+                }
+            }
+            None if is_complete && !reading.lacks(LOG.name) && self.state().evidence.has_log() => tables.push(LOG.name),
+            None => {}
+        }
+        let mut state = self.state();
+        tables.retain(|table| wanted.has(table) && !reading.has(table));
+        reading.tables.extend(tables.iter().filter_map(|table| state.evidence.table(table)));
+        state.published.extend(tables);
+    }
+}

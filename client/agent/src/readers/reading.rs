@@ -1,0 +1,44 @@
+//! Adds rows to a reading, redacted and within the source's row limit.
+
+use unum_proto::model::{DiagnosticCode, TableSnapshot};
+use unum_proto::schemas::PublishedTable;
+
+use super::redact::{self, Dialect};
+use super::rows::{Named, Rows};
+use crate::source::{Missing, Reading, SourceSpec};
+
+impl Reading {
+    /// Adds a table of at most `rows_max` redacted rows.
+    pub(crate) fn add(
+        &mut self,
+        schema: &'static PublishedTable,
+        rows: Vec<Named>,
+        dialect: Dialect,
+        spec: &SourceSpec,
+    ) {
+        let mut table = Rows::of(schema);
+        // Redaction is expensive, and one extra row suffices to notice the truncation.
+        let rows = rows.into_iter().take(spec.rows_max.saturating_add(1));
+        rows.for_each(|row| table.add_named(&redact::row(row, dialect, spec.redact)));
+        let mut table = table.snapshot();
+        self.missing.extend(cut(&mut table, spec.rows_max));
+        self.tables.push(table);
+    }
+}
+
+/// Truncates a table to `most` rows. Reports this only for tables that should be complete, not for top-N tables.
+fn cut(table: &mut TableSnapshot, most: usize) -> Option<Missing> {
+    let is_cut = table.rows.len() > most;
+    table.rows.truncate(most);
+    let lists = [
+        "processlist",
+        "transactions",
+        "lock_waits",
+        "table_activity",
+        "index_usage",
+        "client_errors",
+        "database_errors",
+    ];
+    let name = lists.into_iter().find(|name| table.schema.name.as_str() == *name).filter(|_| is_cut)?;
+    Some(Missing::new(name, format!("truncated to {most} rows"), "raise rows_max").with_code(DiagnosticCode::Truncated))
+}

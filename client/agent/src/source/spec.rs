@@ -1,0 +1,441 @@
+//! Source definitions (`[[node.source]]` in `agent.toml`): address, collection options and credentials.
+
+use std::env::VarError;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Deserializer};
+use unum_proto::io_error::{HIDDEN_NAME, may_be_secret};
+use unum_proto::schemas;
+
+use crate::parsers::{Format, LinePattern, RowsPath};
+
+/// The kind of a source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    /// MySQL 8, MariaDB 10.6 or later, or TiDB's SQL port.
+    Mysql,
+    /// PostgreSQL 12 or later.
+    Postgres,
+    /// Redis 6 or later, or Valkey.
+    Redis,
+    /// TiDB's status port.
+    Tidb,
+    /// A member of PD.
+    Pd,
+    /// TiKV's status port.
+    Tikv,
+    /// A Prometheus endpoint.
+    Prometheus,
+    /// The output of a command.
+    Command,
+    /// The contents of a file.
+    File,
+}
+
+impl Kind {
+    /// The tables that this kind of source publishes. A command or file source's table is named by the user instead.
+    pub fn tables(self) -> &'static [&'static str] {
+        const PROCESSLIST: &str = schemas::processlist::TABLE.name;
+        match self {
+            Self::Mysql => &[
+                PROCESSLIST,
+                "slow_query",
+                "statements_summary",
+                "config",
+                "status",
+                "replication",
+                "transactions",
+                "lock_waits",
+                "table_sizes",
+                "memory_usage",
+                "tidb_trx",
+                "deadlocks",
+                "session_samples",
+                "wait_events",
+                "io_stats",
+                "table_activity",
+                "index_usage",
+                "sequence_usage",
+                "database_sizes",
+                "statements_summary_history",
+                "client_errors",
+                "maintenance_progress",
+                "session_activity",
+                "replication_topology",
+                "database_errors",
+                "database_log",
+                "database_events",
+                "statement_plans",
+                "memory_consumers",
+                "table_definitions",
+            ],
+            Self::Postgres => &[
+                PROCESSLIST,
+                "slow_query",
+                "statements_summary",
+                "config",
+                "status",
+                "replication",
+                "transactions",
+                "lock_waits",
+                "table_sizes",
+                "session_samples",
+                "io_stats",
+                "table_activity",
+                "index_usage",
+                "sequence_usage",
+                "database_sizes",
+                "maintenance_progress",
+                "session_activity",
+                "replication_topology",
+                "database_errors",
+                "database_log",
+                "database_events",
+                "statement_plans",
+                "table_definitions",
+            ],
+            Self::Redis => &[
+                PROCESSLIST,
+                "slow_query",
+                "statements_summary",
+                "config",
+                "status",
+                "replication",
+                "session_samples",
+                "session_activity",
+                "replication_topology",
+                "database_errors",
+                "database_log",
+                "database_events",
+            ],
+            Self::Tidb => &["config", "metrics", "tidb_server", "memory_consumers"],
+            Self::Pd => &[
+                "config",
+                "metrics",
+                "pd_health",
+                "pd_members",
+                "pd_stores",
+                "pd_schedulers",
+                "pd_hot_stores",
+                "pd_region_stats",
+                "memory_consumers",
+                "database_log",
+                "database_events",
+            ],
+            Self::Tikv => &["config", "metrics", "database_log", "database_events"],
+            Self::Prometheus => &["metrics"],
+            Self::Command | Self::File => &[],
+        }
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Mysql => "mysql",
+            Self::Postgres => "postgres",
+            Self::Redis => "redis",
+            Self::Tidb => "tidb",
+            Self::Pd => "pd",
+            Self::Tikv => "tikv",
+            Self::Prometheus => "prometheus",
+            Self::Command => "command",
+            Self::File => "file",
+        })
+    }
+}
+
+/// A source's configuration.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SourceSpec {
+    /// The kind of source.
+    pub kind: Kind,
+    /// The source's address.
+    pub url: Option<String>,
+    /// The password of the url's user, if it is not in the url.
+    pub password: Option<Secret>,
+    /// The trusted CA and the client certificate for TLS.
+    #[serde(default)]
+    pub tls: Tls,
+    /// The interval between readings.
+    #[serde(default = "interval", deserialize_with = "duration")]
+    pub interval: Duration,
+    /// The timeout of one reading.
+    #[serde(default = "timeout", deserialize_with = "duration")]
+    pub timeout: Duration,
+    /// The tables to collect; by default all.
+    pub tables: Option<Vec<String>>,
+    /// Whether literals in statements are replaced with `?`.
+    #[serde(default = "yes")]
+    pub redact: bool,
+    /// The row limit per table. The most significant rows are kept.
+    #[serde(default = "rows_max")]
+    pub rows_max: usize,
+    /// The file of the database's slow query log, if it is on this host.
+    pub slow_log: Option<PathBuf>,
+    /// The database's configuration file, in which SET CONFIG persists changes.
+    pub config_file: Option<PathBuf>,
+    /// The metric names to include, with `*` as a wildcard; by default all.
+    pub allow: Option<Vec<String>>,
+    /// The metric names to exclude.
+    #[serde(default)]
+    pub deny: Vec<String>,
+    /// The table name, for a command or file source.
+    pub table: Option<String>,
+    /// The shell command of a command source.
+    pub command: Option<String>,
+    /// The path of a file source.
+    pub path: Option<PathBuf>,
+    /// The format of the output or file. Detected if omitted.
+    #[serde(default, deserialize_with = "parsed")]
+    pub format: Option<Format>,
+    /// For JSON, the path to the objects that become rows.
+    #[serde(default, deserialize_with = "parsed")]
+    pub rows: Option<RowsPath>,
+    /// For log lines, a regular expression whose named groups become columns.
+    #[serde(default, deserialize_with = "parsed")]
+    pub pattern: Option<LinePattern>,
+}
+
+/// The TLS options of a source. Certificates and keys are PEM files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Tls {
+    /// CA certificates to trust instead of the public roots.
+    pub ca: Option<PathBuf>,
+    /// The client certificate.
+    pub cert: Option<PathBuf>,
+    /// The client certificate's private key.
+    pub key: Option<PathBuf>,
+}
+
+/// Where to read a secret. Secrets are never passed as command-line arguments.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Secret {
+    /// The first line of a file.
+    File(PathBuf),
+    /// An environment variable.
+    Env(String),
+    /// A credential that systemd gives the service (`LoadCredential=`).
+    Credential(String),
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "the file {}", path.display()),
+            Self::Env(name) => write!(f, "the variable {name}"),
+            Self::Credential(name) => write!(f, "the credential {name}"),
+        }
+    }
+}
+
+/// Size limit for a secret.
+const SECRET_BYTES_MAX: u64 = 4096;
+
+impl Secret {
+    /// Reads the current value on a blocking thread.
+    pub(crate) async fn now(self) -> Result<String, String> {
+        let remedy = match self {
+            Self::Env(_) => {
+                "env takes a variable's name without $ or braces: export it where the agent starts \
+                 (with systemd, in its EnvironmentFile)"
+            }
+            Self::Credential(_) => {
+                "add LoadCredential= to the agent's systemd unit, or use password = { file = \"PATH\" }"
+            }
+            Self::File(_) => {
+                "specify the absolute path of a file that contains the password and that \
+                 the agent's user can read (~ and variables are not expanded)"
+            }
+        };
+        let read = tokio::task::spawn_blocking(move || self.read()).await.map_err(|e| e.to_string())?;
+        read.map_err(|why| format!("{why}; {remedy}"))
+    }
+
+    /// Errors never include the value, nor a missing location that may be the value: other users can read them.
+    fn read(&self) -> Result<String, String> {
+        let file = match self {
+            Self::Env(name) => {
+                let is_conventional =
+                    name.chars().all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || "_${}".contains(c));
+                return std::env::var(name).map_err(|e| match e {
+                    VarError::NotUnicode(_) => format!("{self:?}: its value is not UTF-8"),
+                    VarError::NotPresent if is_conventional => format!("{self:?}: {e}"),
+                    VarError::NotPresent => format!("the variable {HIDDEN_NAME}: {e}"),
+                });
+            }
+            Self::File(path) => std::fs::File::open(path).map_err(|e| match may_be_secret(path, &e) {
+                true => format!("the file {HIDDEN_NAME}: {e}"),
+                false => format!("{self:?}: {e}"),
+            })?,
+            Self::Credential(name) => std::env::var_os("CREDENTIALS_DIRECTORY")
+                .ok_or_else(|| "CREDENTIALS_DIRECTORY is not set".to_owned())
+                .and_then(|directory| {
+                    std::fs::File::open(PathBuf::from(directory).join(name)).map_err(|e| e.to_string())
+                })
+                .map_err(|why| format!("the credential {HIDDEN_NAME}: {why}"))?,
+        };
+        let mut text = String::new();
+        std::io::Read::read_to_string(&mut std::io::Read::take(file, SECRET_BYTES_MAX), &mut text)
+            .map_err(|e| format!("{self:?}: {e}"))?;
+        Ok(text.lines().next().unwrap_or_default().to_owned())
+    }
+}
+
+impl SourceSpec {
+    /// The time between reads of a table that is due every `polls` polls. The poll interval is capped at its default
+    /// before multiplying, but the result is at least one poll interval.
+    pub(crate) fn period(&self, polls: u32) -> Duration {
+        (self.interval.min(interval()) * polls).max(self.interval)
+    }
+
+    /// Whether data that is read every `polls` polls is due. Allows for polls that start slightly early or late.
+    pub(crate) fn is_due(&self, read_at: Option<Instant>, polls: u32) -> bool {
+        read_at.is_none_or(|at| at.elapsed() + self.interval / 2 >= self.period(polls))
+    }
+
+    /// A source with default settings.
+    pub fn new(kind: Kind) -> Self {
+        Self {
+            kind,
+            url: None,
+            password: None,
+            tls: Tls::default(),
+            interval: interval(),
+            timeout: timeout(),
+            tables: None,
+            redact: yes(),
+            rows_max: rows_max(),
+            slow_log: None,
+            config_file: None,
+            allow: None,
+            deny: Vec::new(),
+            table: None,
+            command: None,
+            path: None,
+            format: None,
+            rows: None,
+            pattern: None,
+        }
+    }
+
+    /// The URL, or an error if it is missing.
+    pub(crate) fn url(&self) -> Result<&str, String> {
+        let remedy = "add url = \"SCHEME://HOST:PORT\" to its [[node.source]] section";
+        self.url.as_deref().ok_or_else(|| format!("a {} source needs a url; {remedy}", self.kind))
+    }
+
+    /// Reads the `password` setting. It is not cached, because the password may be rotated.
+    pub(crate) async fn password(&self) -> Result<Option<String>, String> {
+        match self.password.clone() {
+            Some(secret) => secret.now().await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The source's address for display, without credentials.
+    pub fn address(&self) -> String {
+        let plain = |url: &String| match url::Url::parse(url) {
+            Ok(url) => {
+                let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+                format!("{}{port}", url.host_str().unwrap_or_default())
+            }
+            Err(_) => String::new(),
+        };
+        let path = self.path.as_ref().map(|path| path.display().to_string());
+        self.url.as_ref().map(plain).or(path).unwrap_or_default()
+    }
+
+    /// Whether the address refers to this host. Does not resolve names, because that can block.
+    pub fn is_local(&self) -> bool {
+        let Some(url) = self.url.as_deref().and_then(|url| url::Url::parse(url).ok()) else { return true };
+        // A PostgreSQL URL may give the host as a query parameter.
+        let apart = || url.query_pairs().find(|(key, _)| matches!(&**key, "host" | "hostaddr"));
+        let host = url.host_str().filter(|host| !host.is_empty()).map(str::to_owned);
+        let Some(host) = host.or_else(|| apart().map(|(_, host)| host.into_owned())) else { return true };
+        match host.trim_matches(['[', ']']).parse::<std::net::IpAddr>() {
+            Ok(ip) => is_own(ip),
+            // A path denotes a Unix socket.
+            Err(_) => {
+                host.eq_ignore_ascii_case("localhost")
+                    || host.starts_with(['/', '%'])
+                    || sysinfo::System::host_name().is_ok_and(|own| own == host)
+            }
+        }
+    }
+}
+
+fn is_own(ip: std::net::IpAddr) -> bool {
+    ip.is_loopback() || ip == unum_host::collect::host_ip()
+}
+
+fn interval() -> Duration {
+    Duration::from_secs(5)
+}
+
+fn timeout() -> Duration {
+    Duration::from_secs(10)
+}
+
+fn yes() -> bool {
+    true
+}
+
+fn rows_max() -> usize {
+    1_000
+}
+
+/// The shortest accepted interval or timeout.
+const DURATION_MIN: Duration = Duration::from_millis(100);
+
+/// Deserializes a duration such as `5s`.
+///
+/// # Errors
+/// Fails if the duration is invalid or shorter than 100 ms.
+pub fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    let duration = humantime::parse_duration(&text).map_err(|e| serde::de::Error::custom(format!("{text:?}: {e}")))?;
+    match duration < DURATION_MIN {
+        true => Err(serde::de::Error::custom(format!("{text:?} is too short; the minimum is 100ms"))),
+        false => Ok(duration),
+    }
+}
+
+fn parsed<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: std::str::FromStr<Err: fmt::Display>,
+{
+    let text = Option::<String>::deserialize(deserializer)?;
+    text.map(|text| text.parse().map_err(serde::de::Error::custom)).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn local_sources_are_recognized_from_the_url() {
+        let is_local = |url: &str| SourceSpec { url: Some(url.into()), ..SourceSpec::new(Kind::Postgres) }.is_local();
+        for url in [
+            "mysql://unum@127.0.0.1:3306",
+            "postgres://unum@[::1]:5432/app",
+            "http://localhost:10080",
+            "postgres:///app?host=/var/run/postgresql",
+            "postgres://unum@%2Fvar%2Frun%2Fpostgresql/app",
+            "mysql://unum@localhost?socket=/run/mysqld/mysqld.sock",
+            "redis+unix:///run/redis.sock",
+        ] {
+            assert!(is_local(url), "{url}");
+        }
+        for url in ["mysql://unum@192.0.2.1:3306", "postgres:///app?host=192.0.2.1", "http://db.example:10080"] {
+            assert!(!is_local(url), "{url}");
+        }
+    }
+}
