@@ -24,6 +24,6 @@ mod transaction;
 
 pub use unum_parsers as parsers;
 
-pub use self::engines::log_check::{check_logs, log_examples};
-pub use self::engines::postgres::login::password_file::{check_password_file, password_file_examples};
-pub use self::engines::pprof::check::{check_heap_profile, heap_profile_examples};
+pub use self::engines::{
+    check_heap_profile, check_logs, check_password_file, heap_profile_examples, log_examples, password_file_examples,
+};

@@ -1,5 +1,6 @@
-//! Structural checks that Cargo cannot make: released import paths and signatures, and the layers inside the server crate.
+//! Structural checks that Cargo cannot make: released import paths and signatures, and the layers inside crates.
 
+mod agent_layers;
 mod message_text;
 mod paths_99fde63;
 mod signatures_99fde63;

@@ -44,7 +44,8 @@ const ALLOWED: &[&str] = &[
     "proto/core/src/fallback.rs",
     "server/console/src/lib/fallback.ts",
     // Logs and errors of databases and their drivers.
-    "client/agent/src/runtime/logins.rs",
+    "client/agent/src/engines/mysql/remedies.rs",
+    "client/agent/src/engines/postgres/remedies.rs",
     "client/agent/src/engines/remedies.rs",
     "client/agent/src/source/error.rs",
     "client/agent/src/engines/mysql/error_log/parser.rs",

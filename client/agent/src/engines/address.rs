@@ -3,49 +3,30 @@
 use unum_sdk::Invalid;
 use url::Url;
 
-use crate::source::Kind;
+use super::Database;
 
 pub(crate) fn parameter(url: &Url, names: &[&str]) -> Option<String> {
     url.query_pairs().find(|(name, _)| names.contains(&&**name)).map(|(_, value)| value.into_owned())
 }
 
-pub(crate) fn default_port(kind: Kind) -> Option<u16> {
-    match kind {
-        Kind::Mysql => Some(3306),
-        Kind::Postgres => Some(5432),
-        Kind::Redis => Some(6379),
-        _ => None,
-    }
+pub(crate) fn port(database: &dyn Database, url: &Url) -> u16 {
+    url.port().or_else(|| parameter(url, &["port"])?.parse().ok()).unwrap_or(database.conventions().port)
 }
 
-pub(crate) fn port(kind: Kind, url: &Url) -> Option<u16> {
-    let default = default_port(kind)?;
-    Some(url.port().or_else(|| parameter(url, &["port"])?.parse().ok()).unwrap_or(default))
-}
-
-/// The path of a MySQL or Redis socket. Unlike PostgreSQL's, it does not depend on a port.
-pub(crate) fn socket_file(kind: Kind, url: &Url) -> Option<String> {
-    match kind {
-        Kind::Mysql => parameter(url, &["socket"]),
-        Kind::Redis if !url.has_host() => Some(url.path().into()),
-        _ => None,
-    }
-}
-
-/// `HOST:PORT`, unless the URL selects a Unix socket or is not a database's.
-pub(crate) fn tcp_address(kind: Kind, url: &Url) -> Option<String> {
+/// `HOST:PORT`, unless the URL selects a Unix socket.
+pub(super) fn tcp_address(database: &dyn Database, url: &Url) -> Option<String> {
     let host = url.host_str().filter(|host| !host.starts_with('%') && parameter(url, &["socket", "host"]).is_none())?;
-    Some(format!("{host}:{}", port(kind, url)?))
+    Some(format!("{host}:{}", port(database, url)))
 }
 
 /// Identifies the server of a URL, whatever its user and database.
-pub(crate) fn server(kind: Kind, url: &Url) -> Option<String> {
+pub(crate) fn server(database: &dyn Database, url: &Url) -> String {
     let socket = || {
         let path = parameter(url, &["socket", "host"]).unwrap_or_else(|| url.host_str().unwrap_or(url.path()).into());
-        Some(format!("{path}:{}", port(kind, url)?))
+        format!("{path}:{}", port(database, url))
     };
-    let address = tcp_address(kind, url).map(|address| address.replace("localhost:", "127.0.0.1:"));
-    address.or_else(|| socket_file(kind, url)).or_else(socket)
+    let address = tcp_address(database, url).map(|address| address.replace("localhost:", "127.0.0.1:"));
+    address.or_else(|| database.socket_file(url)).unwrap_or_else(socket)
 }
 
 /// Whether a URL has a password before its host. Also recognizes passwords that make the URL invalid.

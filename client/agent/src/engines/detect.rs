@@ -9,7 +9,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::source::Kind;
+use super::Database;
+use super::mysql::MysqlEngine;
+use super::postgres::PostgresEngine;
+use super::redis::RedisEngine;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -25,9 +28,9 @@ pub(crate) const NO_CONNECTION: &str = "no TCP connection was made, so let only 
     firewall or security group, and check the address, any VPN, and that the server's host is up";
 
 pub(crate) enum Protocol {
-    Database(Kind),
-    /// Redis, which closes each new connection for this reason. The driver reports only the closed connection.
-    RefusingRedis(&'static str),
+    Database(&'static dyn Database),
+    /// A database that closes each new connection for this reason. The driver reports only the closed connection.
+    Refusing(&'static dyn Database, &'static str),
     /// The name of a protocol that no database source uses.
     Other(&'static str),
 }
@@ -45,12 +48,16 @@ pub(crate) async fn protocol(address: &str) -> io::Result<Option<Protocol>> {
         let Ok(Ok(length)) = timeout(REPLY_TIMEOUT, exchange).await else { continue };
         match reply[..length] {
             // MySQL sends a greeting or an error, whatever the request.
-            [_, _, 0, 0, 10 | 0xff, ..] => return Ok(Some(Protocol::Database(Kind::Mysql))),
-            [b'S'] => return Ok(Some(Protocol::Database(Kind::Postgres))),
-            [b'N'] => return Ok((!is_unum(&mut stream).await).then_some(Protocol::Database(Kind::Postgres))),
-            _ if &reply == b"-DENIED " => return Ok(Some(Protocol::RefusingRedis("Redis is in protected mode"))),
-            _ if &reply == b"-ERR max" => return Ok(Some(Protocol::RefusingRedis("max number of clients reached"))),
-            [b'+' | b'-', ..] => return Ok(Some(Protocol::Database(Kind::Redis))),
+            [_, _, 0, 0, 10 | 0xff, ..] => return Ok(Some(Protocol::Database(&MysqlEngine))),
+            [b'S'] => return Ok(Some(Protocol::Database(&PostgresEngine))),
+            [b'N'] => return Ok((!is_unum(&mut stream).await).then_some(Protocol::Database(&PostgresEngine))),
+            _ if &reply == b"-DENIED " => {
+                return Ok(Some(Protocol::Refusing(&RedisEngine, "Redis is in protected mode")));
+            }
+            _ if &reply == b"-ERR max" => {
+                return Ok(Some(Protocol::Refusing(&RedisEngine, "max number of clients reached")));
+            }
+            [b'+' | b'-', ..] => return Ok(Some(Protocol::Database(&RedisEngine))),
             [5, 0, 0, 0, 11, ..] => return Ok(Some(Protocol::Other("MySQL's X Protocol"))),
             [b'H', b'T', b'T', b'P', ..] => return Ok(Some(Protocol::Other("HTTP"))),
             [b'S', b'S', b'H', b'-', ..] => return Ok(Some(Protocol::Other("SSH"))),

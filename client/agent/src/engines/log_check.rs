@@ -2,16 +2,28 @@
 
 use unum_proto::schemas::evidence::RESTRICTED;
 
-use super::{mysql, postgres};
+use super::{ALL, mysql, postgres};
 use crate::readers::evidence::Evidence;
-use crate::readers::logs::formats::FORMATS;
 use crate::readers::logs::lines::Lines;
 use crate::readers::logs::{LogFormat, LogSettings, Record};
-use crate::readers::redact::{Catalog, Message, Origin};
+use crate::readers::redact::{Catalog, Dialect, Message, Origin};
 use crate::source::{Kind, SourceSpec};
 
 /// A marker placed around each test value, to detect a value that leaks into a published table.
 const MARKER: &str = "zqmarkerqz";
+
+/// Each format once, with the dialect of its first engine.
+fn formats() -> Vec<(Dialect, &'static LogFormat)> {
+    let mut formats: Vec<(Dialect, &LogFormat)> = Vec::new();
+    for logging in ALL.iter().map(|engine| engine.logging()) {
+        for format in logging.formats {
+            if formats.iter().all(|(_, known)| known.name != format.name) {
+                formats.push((logging.dialect, format));
+            }
+        }
+    }
+    formats
+}
 
 fn parse(format: &'static LogFormat, input: &[u8], chunk_bytes: usize) -> Vec<Record> {
     let (mut lines, mut records) = (Lines::new(format), Vec::new());
@@ -21,8 +33,8 @@ fn parse(format: &'static LogFormat, input: &[u8], chunk_bytes: usize) -> Vec<Re
 }
 
 /// The rows of all tables, as text.
-fn publish(kind: Kind, format: &LogFormat, records: Vec<Record>) -> String {
-    let mut evidence = Evidence::new(&SourceSpec::new(kind), true);
+fn publish(dialect: Dialect, format: &LogFormat, records: Vec<Record>) -> String {
+    let mut evidence = Evidence::new(&SourceSpec::new(Kind::Postgres), dialect, true);
     records.into_iter().for_each(|record| evidence.add(record, format, false));
     let tables = RESTRICTED.iter().filter_map(|table| evidence.table(table.name));
     format!("{:?}", tables.map(|table| table.rows).collect::<Vec<_>>())
@@ -40,7 +52,7 @@ pub fn check_logs(input: &[u8]) {
     Message { text: last, origin: Origin::Server, ..Message::default() }.redacted(&Catalog::new([input.to_vec()]));
 
     let deadlock = mysql::deadlocks::parse(&text, 3600).map(Record::Event);
-    publish(Kind::Mysql, &mysql::error_log::FORMAT, Vec::from_iter(deadlock));
+    publish(Dialect::MySql, &mysql::error_log::FORMAT, Vec::from_iter(deadlock));
 
     let value = format!("{MARKER}{text}{MARKER}");
     let statements = mysql::slow_file::check(input, &value).concat();
@@ -52,19 +64,19 @@ pub fn check_logs(input: &[u8]) {
     let mut lines = Lines::new(&postgres::log::STDERR);
     lines.configure(&LogSettings { line_prefix, ..LogSettings::default() });
     lines.feed(input, &mut Vec::new());
-    for (kind, format) in FORMATS {
+    for (dialect, format) in formats() {
         let records = parse(format, input, usize::MAX);
         assert_eq!(format!("{records:?}"), format!("{:?}", parse(format, input, 7)), "{}", format.name);
-        publish(*kind, format, records);
+        publish(dialect, format, records);
 
-        let rows = publish(*kind, format, parse(format, (format.example)(&value).as_bytes(), usize::MAX));
+        let rows = publish(dialect, format, parse(format, (format.example)(&value).as_bytes(), usize::MAX));
         assert!(!rows.to_lowercase().contains(MARKER), "{} published {value:?}: {rows}", format.name);
     }
 }
 
 /// An example of each format.
 pub fn log_examples() -> Vec<Vec<u8>> {
-    let examples = FORMATS.iter().map(|(_, format)| (format.example)("value"));
+    let examples = formats().into_iter().map(|(_, format)| (format.example)("value"));
     examples.chain([mysql::slow_file::example("value")]).map(String::into_bytes).collect()
 }
 
@@ -85,14 +97,14 @@ mod tests {
             include_str!("unified_log/recorded/tidb-other.txt"),
         ] {
             let records = parse(&unified_log::FORMAT, log.as_bytes(), usize::MAX);
-            let rows = publish(Kind::Mysql, &unified_log::FORMAT, records).to_lowercase();
+            let rows = publish(Dialect::MySql, &unified_log::FORMAT, records).to_lowercase();
             assert!(log.contains("Annabel") && rows.contains("duplicate entry") && !rows.contains("annabel"), "{rows}");
         }
     }
 
     #[test]
     fn every_format_keeps_or_reports_an_oversized_line_and_reads_the_entries_after_it() {
-        for (_, format) in FORMATS {
+        for (_, format) in formats() {
             let (mut lines, mut records, log) = (Lines::new(format), Vec::new(), (format.example)("value"));
             let oversized = log.lines().next().unwrap().to_owned() + &"a".repeat(LINE_BYTES_MAX);
             lines.feed(format!("{oversized}\n{log}").as_bytes(), &mut records);
@@ -107,7 +119,7 @@ mod tests {
     fn a_postgresql_error_with_a_huge_value_is_kept_without_the_value() {
         let one_line = format!("{MARKER} é\"").repeat(LINE_BYTES_MAX / MARKER.len());
         let many_lines = format!("{MARKER}{}\n", " ".repeat(100)).repeat(LINE_BYTES_MAX / 100);
-        for (kind, format) in FORMATS.iter().filter(|(kind, _)| *kind == Kind::Postgres) {
+        for (dialect, format) in formats().into_iter().filter(|(dialect, _)| *dialect == Dialect::Postgres) {
             let errors = |value: &str| {
                 let mut records = parse(format, (format.example)(value).as_bytes(), 64 * 1024);
                 records.retain(|record| matches!(record, Record::Log(_)));
@@ -117,14 +129,14 @@ mod tests {
                 let mut records = errors(value);
                 assert_eq!(records.len(), errors("x").len(), "{}", format.name);
                 records.truncate(2);
-                assert!(!publish(*kind, format, records).contains(MARKER), "{}", format.name);
+                assert!(!publish(dialect, format, records).contains(MARKER), "{}", format.name);
             }
         }
     }
 
     #[test]
     fn line_endings_a_byte_order_mark_and_another_encoding_lose_no_record() {
-        for (_, format) in FORMATS {
+        for (_, format) in formats() {
             let log = (format.example)("caf~");
             let usual = parse(format, log.as_bytes(), usize::MAX);
             for variant in [log.replace('\n', "\r\n"), format!("\u{feff}{log}")] {
@@ -137,11 +149,11 @@ mod tests {
 
     #[test]
     fn reading_a_log_from_any_starting_line_leaks_no_literal() {
-        for (kind, format) in FORMATS {
+        for (dialect, format) in formats() {
             let log = (format.example)(&format!("{MARKER}\n{MARKER}"));
             assert!(log.contains(MARKER) && !parse(format, log.as_bytes(), 1).is_empty(), "{}", format.name);
             for (start, _) in log.match_indices('\n') {
-                let rows = publish(*kind, format, parse(format, &log.as_bytes()[start + 1..], usize::MAX));
+                let rows = publish(dialect, format, parse(format, &log.as_bytes()[start + 1..], usize::MAX));
                 assert!(!rows.contains(MARKER), "{}: {rows}", format.name);
             }
         }
@@ -161,8 +173,8 @@ mod tests {
                 *position.get_mut(&mut log) = byte;
             }
             mysql::slow_file::check(&log, "");
-            for (kind, format) in FORMATS {
-                publish(*kind, format, parse(format, &log, 61));
+            for (dialect, format) in formats() {
+                publish(dialect, format, parse(format, &log, 61));
             }
         }
     }

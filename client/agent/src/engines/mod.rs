@@ -1,53 +1,85 @@
-//! One module for each kind of source. Each documents what it reads and the privileges that it needs.
+//! One module for each kind of source, and the table that lists them. Each module documents what it reads and the
+//! privileges that it needs. The other layers see only [`Engine`] and [`Database`].
 
 pub(crate) mod address;
+mod database;
 pub(crate) mod detect;
-pub(crate) mod log_check;
-pub(crate) mod mysql;
+mod engine;
+mod log_check;
+mod mysql;
 mod pd;
-pub(crate) mod postgres;
-pub(crate) mod pprof;
+mod postgres;
+mod pprof;
 mod prometheus;
-pub(crate) mod redis;
+mod redis;
 pub(crate) mod remedies;
 mod text;
 mod tidb;
 mod tikv;
-pub(crate) mod unified_log;
+mod unified_log;
 
 use unum_host::Program;
 
+pub(crate) use self::database::{Conventions, Database};
+pub(crate) use self::engine::Engine;
+pub use self::log_check::{check_logs, log_examples};
 pub(crate) use self::mysql::tidb::{MEMBERS_MAX, Member, members};
+pub use self::postgres::login::password_file::{check_password_file, password_file_examples};
+pub use self::pprof::check::{check_heap_profile, heap_profile_examples};
 pub(crate) use self::tidb::labels as tidb_labels;
 use crate::readers::context::{Context, Options};
-use crate::source::grants::Accounts;
 use crate::source::{Kind, Source, SourceSpec};
 
-/// Creates the source for `spec`, without connecting.
+/// All engines, in the order in which messages list them. One that borrows a [`Kind`] follows its owner.
+pub(crate) static ALL: &[&dyn Engine] = &[
+    &mysql::MysqlEngine,
+    &postgres::PostgresEngine,
+    &redis::RedisEngine,
+    &tidb::TidbEngine,
+    &pd::PdEngine,
+    &tikv::TikvEngine,
+    &prometheus::PrometheusEngine,
+    &text::CommandEngine,
+    &text::FileEngine,
+    &pprof::PprofEngine,
+];
+
+pub(crate) fn named(name: &str) -> Option<&'static dyn Engine> {
+    ALL.iter().copied().find(|engine| engine.name() == name)
+}
+
+/// The engine that owns a kind.
+pub(crate) fn of(kind: Kind) -> &'static dyn Engine {
+    ALL.iter().copied().find(|engine| engine.kind() == kind).expect("each kind has an engine")
+}
+
+pub(crate) fn databases() -> impl Iterator<Item = &'static dyn Database> {
+    ALL.iter().filter_map(|engine| engine.database())
+}
+
+/// Creates the source for `spec` with default options, without connecting.
 pub(crate) fn open(spec: &SourceSpec, program: &Program) -> Result<Box<dyn Source>, String> {
-    open_with(spec, program, Context::new(spec, Options::default()))
+    let engine = of(spec.kind);
+    engine.open(spec, program, Context::new(spec, Options::default(), engine.logging()))
 }
 
-pub(crate) fn open_with(spec: &SourceSpec, program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
-    Ok(match spec.kind {
-        Kind::Mysql => Box::new(mysql::Mysql::new(spec, program, context)?),
-        Kind::Postgres => Box::new(postgres::Postgres::new(spec, program, context)?),
-        Kind::Redis => Box::new(redis::Redis::new(spec, program, context)?),
-        Kind::Tidb => Box::new(tidb::Tidb::new(spec, context)?),
-        Kind::Pd => Box::new(pd::Pd::new(spec, context)?),
-        Kind::Tikv => Box::new(tikv::Tikv::new(spec, context)?),
-        Kind::Prometheus if context.options().is_pprof => Box::new(pprof::Pprof::new(spec, context)?),
-        Kind::Prometheus => Box::new(prometheus::Prometheus::new(spec)?),
-        Kind::Command | Kind::File => Box::new(text::TextSource::new(spec, program, context.options().schema.clone())?),
-    })
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-pub(crate) fn accounts(spec: &SourceSpec, options: &Options, program: &Program) -> Result<Box<dyn Accounts>, String> {
-    let context = Context::new(spec, options.clone());
-    match spec.kind {
-        Kind::Mysql => Ok(Box::new(mysql::MysqlAccounts { spec: spec.clone(), options: options.clone() })),
-        Kind::Postgres => Ok(Box::new(postgres::Postgres::new(spec, program, context)?)),
-        Kind::Redis => Ok(Box::new(redis::Redis::new(spec, program, context)?)),
-        kind => Err(format!("a {kind} source has no accounts")),
+    #[test]
+    fn each_engine_has_its_own_name_and_each_kind_belongs_to_its_namesake() {
+        for engine in ALL {
+            assert_eq!(format!("{:?}", named(engine.name()).unwrap()), format!("{engine:?}"));
+            assert_eq!(of(engine.kind()).name(), engine.kind().to_string());
+        }
+    }
+
+    #[test]
+    fn each_database_that_reads_the_collector_key_has_a_caution() {
+        for database in databases() {
+            let reads_key = database.keys().contains(&"collector");
+            assert_eq!(database.conventions().collector_caution.is_some(), reads_key, "{database:?}");
+        }
     }
 }

@@ -1,15 +1,15 @@
-//! Remedies for the errors of database drivers.
+//! Remedies for the errors that the sources' drivers have in common. [`Database::remedy`] has the others.
 
 use std::io::ErrorKind;
 
 use unum_sdk::DiagnosticCode;
 use url::Url;
 
-use super::address::{default_port, has_inline_password, tcp_address};
+use super::address::{has_inline_password, tcp_address};
 use super::detect::{self, NO_CONNECTION, Protocol, REFUSED};
+use super::{Database, Engine};
 use crate::readers::tls::check_files as check_tls_files;
-use crate::source::grants::native_client;
-use crate::source::{Cause, Kind, SourceError, SourceSpec};
+use crate::source::{Cause, SourceError, SourceSpec};
 
 const WRONG_PROTOCOL: &[&str] =
     &["timed out", "unexpected message", "invalid message", "connection closed", "parse error", "reset by peer"];
@@ -19,6 +19,10 @@ pub(crate) const PASSWORD_AS_USER: &str = "Unlike redis-cli, Unum reads the text
 
 const CONNECTION_LIMIT: &[&str] =
     &["too many connections", "too many clients", "connection slots", "max_user_connections", "max number of clients"];
+
+pub(super) const CA_AS_SERVER: &str = "the server presents a CA certificate as its own, so reissue it with \
+    basicConstraints=CA:FALSE and a subjectAltName, and specify its issuer with tls.ca or --tls-ca; see \
+    docs/SOURCES.md#tls";
 
 const UNREACHABLE: &str = "check the address and the firewall";
 
@@ -57,27 +61,13 @@ fn look_up(table: &[(&[&str], &'static str)], why: &str) -> Option<&'static str>
     table.iter().find(|(causes, _)| mentions(why, causes)).map(|(_, remedy)| *remedy)
 }
 
-fn mentions(why: &str, phrases: &[&str]) -> bool {
+pub(super) fn mentions(why: &str, phrases: &[&str]) -> bool {
     let why = why.to_lowercase();
     phrases.iter().any(|phrase| why.contains(phrase))
 }
 
 pub(crate) fn is_rejected_login(why: &SourceError) -> bool {
     why.code() == DiagnosticCode::AuthenticationFailed && look_up(MISLEADING, why).is_none()
-}
-
-/// Whether a login failed under socket, peer or ident authentication, where no password helps.
-pub(crate) fn uses_system_user(why: &SourceError) -> bool {
-    why.is_mysql(&[1698]) || mentions(why, &["peer authentication", "ident authentication"])
-}
-
-/// How to let a user log in to PostgreSQL with a password, if `pg_hba.conf` selected the ident or peer method.
-pub(crate) fn allow_password(why: &str, user: &str) -> String {
-    let method = if mentions(why, &["peer authentication"]) { "peer" } else { "ident" };
-    format!(
-        "pg_hba.conf selects the method {method}, which checks the system user and ignores passwords. Above the \
-         matching {method} line, add a copy for only {user} with the method scram-sha-256, and run SELECT pg_reload_conf()"
-    )
 }
 
 /// Whether a request got no reply, so that it may still take effect.
@@ -90,23 +80,17 @@ pub(crate) fn is_denied(why: &SourceError) -> bool {
     why.code() == DiagnosticCode::PermissionDenied
 }
 
-/// The client's host in MySQL's "Access denied for user 'USER'@'HOST'", unless it contains a wildcard.
-pub(crate) fn mysql_client_host(why: &str) -> Option<&str> {
-    let (host, _) = why.rsplit_once("'@'")?.1.split_once('\'')?;
-    (!host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || ".:-".contains(c))).then_some(host)
-}
-
 /// Appends a remedy to the error of a source that has never worked.
-pub(crate) fn for_source(spec: &SourceSpec, why: impl Into<SourceError>) -> String {
+pub(crate) fn for_source(engine: &dyn Engine, spec: &SourceSpec, why: impl Into<SourceError>) -> String {
     let why: SourceError = why.into();
-    match remedy(spec, &why) {
+    match remedy(engine, spec, &why) {
         Some(remedy) => format!("{why}; {remedy}"),
         None => why.text,
     }
 }
 
 /// Appends a remedy to the error about a URL that a database's driver rejects.
-pub(crate) fn for_url(spec: &SourceSpec, why: &str) -> String {
+pub(super) fn for_url(spec: &SourceSpec, why: &str) -> String {
     let text = spec.url.as_deref().unwrap_or_default();
     let remedy = match spec.kind {
         kind if !text.starts_with(&kind.to_string()) => "the scheme must match the source's kind",
@@ -119,127 +103,57 @@ pub(crate) fn for_url(spec: &SourceSpec, why: &str) -> String {
 }
 
 /// The remedy for the error of a source that has never worked.
-pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
-    if let Some(remedy) = native_client(spec.kind).and_then(|_| look_up(MISLEADING, why)) {
+pub(crate) fn remedy(engine: &dyn Engine, spec: &SourceSpec, why: &SourceError) -> Option<String> {
+    let database = engine.database();
+    if let Some(remedy) = database.and_then(|_| look_up(MISLEADING, why)) {
         return Some(remedy.to_owned());
     }
     let has = |phrases: &[&str]| mentions(why, phrases);
     if let Some(remedy) = look_up(CERTIFICATE, why).filter(|_| spec.url.is_some()) {
-        let alternative = match spec.kind {
-            _ if !has(&["any names"]) => "",
-            Kind::Postgres => ", or connect to its common name with ?sslmode=verify-full",
-            Kind::Mysql => ", or verify only its issuer with ?ssl-mode=VERIFY_CA",
-            _ => "",
-        };
+        let alternative = database.filter(|_| has(&["any names"])).map_or("", Database::without_alt_names);
         return Some(format!("{remedy}{alternative}"));
     }
     let text = spec.url.as_deref().unwrap_or_default();
     let url = Url::parse(text).ok();
     let names_user = text.contains('@') || text.contains("user=");
-    let remedy = match spec.kind {
-        Kind::Command if why.cause == Cause::Timeout => {
-            "use a command that prints its rows and exits, or raise the source's timeout"
-        }
-        Kind::File if why.cause == Cause::Timeout => "check the file system, or raise the source's timeout",
+    let remedy = match database {
+        _ if why.cause == Cause::Timeout && engine.timeout_remedy().is_some() => engine.timeout_remedy()?,
         _ if has(&["os error 13"]) => "give the agent's user access to it, without opening it to all users",
-        kind if native_client(kind).is_none() => {
+        None => {
             let unanswered = (why.cause == Cause::Timeout).then_some(UNREACHABLE);
             look_up(HTTP, why).or(unanswered).filter(|_| url.is_some())?
         }
         _ if why.cause == Cause::Own => return None,
-        Kind::Redis if has(&["constructing a tls client"]) => {
-            "start the URL with rediss://, and use the server's tls-port"
-        }
-        Kind::Redis if has(&["protected mode"]) => {
-            "keep protected mode on, and run the agent on the server's host with the address 127.0.0.1"
-        }
-        Kind::Mysql | Kind::Postgres if is_rejected_login(why) && !names_user => {
+        Some(database) if is_rejected_login(why) && !names_user && database.conventions().anonymous_user.is_none() => {
             "the URL has no user, so add one, as in unum@HOST:PORT"
         }
-        _ if has(&["(os error 2)", "(os error 20)", "connection refused"])
-            && spec.tls.ca.is_none()
-            && url.as_ref().is_some_and(|url| tcp_address(spec.kind, url).is_none()) =>
+        Some(database)
+            if has(&["(os error 2)", "(os error 20)", "connection refused"])
+                && spec.tls.ca.is_none()
+                && url.as_ref().is_some_and(|url| tcp_address(database, url).is_none()) =>
         {
             "check that the server is running, and the path of its socket (for PostgreSQL, only the directory, and the port)"
         }
-        Kind::Postgres if has(&["sasl authentication failed"]) => {
-            "a pooler rejected the login, so use PostgreSQL's own port, or check the password and its auth_file"
-        }
-        Kind::Redis if is_rejected_login(why) && url.as_ref().is_some_and(|url| url.username().is_empty()) => {
-            "check the password; for an ACL user, put its name in the URL, as in redis://unum@HOST:6379"
-        }
-        Kind::Redis if is_rejected_login(why) && !has_inline_password(text) => {
-            let remedy = "check the user name and the password (in agent.toml: password = { file = \"PATH\" })";
-            return Some(format!("{remedy}. {PASSWORD_AS_USER}"));
-        }
-        Kind::Postgres if uses_system_user(why) => &allow_password(why, "this user"),
-        Kind::Mysql if uses_system_user(why) => {
-            "the account uses socket authentication or does not exist, so use one that has a password"
-        }
-        Kind::Mysql if why.is_mysql(&[1045]) => {
-            "check the user name and the password, the account's host, and whether it needs ?ssl-mode=REQUIRED or a \
-             client certificate"
-        }
+        _ if has(CONNECTION_LIMIT) => "close idle connections, or raise the connection limit of the account or server",
+        Some(database) => return database.remedy(why, text).or_else(|| common_remedy(why).map(str::to_owned)),
+    };
+    Some(remedy.to_owned())
+}
+
+/// The remedy for an error that any database can have.
+fn common_remedy(why: &SourceError) -> Option<&'static str> {
+    let has = |phrases: &[&str]| mentions(why, phrases);
+    Some(match why {
         _ if has(&["password missing", "noauth"]) => {
             "the server requires a password (in agent.toml: password = { file = \"PATH\" })"
         }
-        Kind::Postgres if has(&["password authentication failed"]) => {
-            "check the user name and the password. If they are right, see the server's log: the role may have no \
-             password, an expired one needs ALTER ROLE … VALID UNTIL, and an MD5 one must be set again with \
-             password_encryption = 'scram-sha-256'"
-        }
-        Kind::Postgres if has(&["pam authentication", "ldap authentication", "radius authentication"]) => {
-            "pg_hba.conf selects an external service, so use that service's password, or add an earlier scram-sha-256 \
-             line for only this host and user, and reload"
-        }
         _ if is_rejected_login(why) => "check the user name and the password",
-        Kind::Postgres if why.starts_with("database ") && has(&["does not exist"]) => {
-            "end the URL with an existing database, such as /postgres"
-        }
-        Kind::Postgres if has(&["not permitted to log in"]) => {
-            "use a monitoring role that has LOGIN (ALTER ROLE … LOGIN)"
-        }
-        Kind::Postgres if has(&["pg_hba.conf rejects", "unsupported authentication"]) => {
-            "the first matching line of pg_hba.conf applies, so add an earlier scram-sha-256 line for only this host \
-             and user, and reload"
-        }
-        Kind::Postgres if has(&["channel binding"]) => {
-            "channel_binding=require needs sslmode=require and a SCRAM password"
-        }
-        Kind::Postgres if has(&["pg_hba.conf"]) => {
-            "check the user name, and if pg_hba.conf has no line for this host and user, add a scram-sha-256 line \
-             for only them. An edited pg_hba.conf applies only after SELECT pg_reload_conf()"
-        }
-        Kind::Postgres if has(&["permission denied for database"]) => {
-            "run GRANT CONNECT ON DATABASE for this user, or end the URL with another database"
-        }
-        Kind::Postgres if has(&["unsupported startup parameter"]) => "connect to PostgreSQL directly, not to a pooler",
-        _ if has(CONNECTION_LIMIT) => "close idle connections, or raise the connection limit of the account or server",
-        Kind::Mysql if has(&["account is locked"]) => {
-            "if it is the monitoring account, run ALTER USER … ACCOUNT UNLOCK"
-        }
-        Kind::Mysql if why.is_mysql(&[1819]) => "set UNUM_DB_PASSWORD to a password that satisfies the server's policy",
-        Kind::Mysql if why.is_mysql(&[1226]) => "raise the monitoring account's limit with ALTER USER … WITH",
         _ if has(&["read-only"]) => {
             "create the account on the primary, and omit --admin; if this is the primary, the administrator needs \
              write access"
         }
-        Kind::Mysql if why.is_mysql(&[1820, 1862]) => "the password has expired, so run ALTER USER … IDENTIFIED BY",
-        Kind::Mysql if why.is_mysql(&[1129]) => "run mysqladmin flush-hosts",
         _ if is_denied(why) => "grant only the monitoring privileges, which `unum agent --check` prints",
-        _ if why.is_mysql(&[1251, 1275, 1524])
-            || has(&["authentication plugin", "mysql_old_password", "mysql_clear_password"]) =>
-        {
-            "use an account with the database's default password authentication"
-        }
-        Kind::Mysql if why.is_mysql(&[1130]) => "create the account for the agent's host",
-        Kind::Mysql if why.is_mysql(&[1044, 1049]) => "remove the database name from the URL",
-        Kind::Mysql if why.is_mysql(&[3159]) => "append ?ssl-mode=REQUIRED to the URL",
         _ if has(&["not valid for name", "notvalidforname"]) => "use a host name that the server's certificate lists",
-        Kind::Mysql | Kind::Redis if has(&["causedasendentity"]) => {
-            "the server presents a CA certificate as its own, so reissue it with basicConstraints=CA:FALSE and a \
-             subjectAltName, and specify its issuer with tls.ca or --tls-ca; see docs/SOURCES.md#tls"
-        }
         _ if has(&["unknownissuer", "causedasendentity", "badsignature"]) => {
             "specify the server's CA certificate with tls.ca or --tls-ca; see docs/SOURCES.md#tls"
         }
@@ -258,71 +172,70 @@ pub(crate) fn remedy(spec: &SourceSpec, why: &SourceError) -> Option<String> {
         _ if has(&["connection refused"]) => REFUSED,
         _ if has(&["connecting to server: connection timed out"]) => NO_CONNECTION,
         _ if has(&["lookup address"]) => "check the host name",
-        Kind::Redis if has(&["reset by peer", "broken pipe", "unexpected end of file"]) => {
-            "check the port: a TLS port needs rediss://, and a cluster bus port (usually the client port + 10000) \
-             serves no clients. Protected mode and maxclients also close connections"
-        }
         _ if is_unanswered(why) => "check the port, the kind of database, the TLS options and the firewall",
         _ if has(&["unreachable", "no route"]) => UNREACHABLE,
         _ => return None,
-    };
-    Some(remedy.to_owned())
+    })
 }
 
 /// Like [`for_source`], but may probe the port to find out which database it belongs to.
-pub(crate) async fn after_probing(spec: &SourceSpec, why: SourceError) -> String {
+pub(crate) async fn after_probing(engine: &'static dyn Engine, spec: &SourceSpec, why: SourceError) -> String {
     if mentions(&why, &["(os error 2)", "(os error 13)", "(os error 21)", "unknownissuer"])
         && let Err(unusable) = check_tls_files(&spec.tls)
     {
         return unusable;
     }
-    let address = spec.url.as_deref().and_then(|url| tcp_address(spec.kind, &Url::parse(url).ok()?));
-    let probe = match address.filter(|_| !is_rejected_login(&why)) {
-        Some(address) => Some((detect::protocol(&address).await, address)),
-        None => None,
-    };
-    if is_unanswered(&why) && matches!(&probe, Some((Err(error), _)) if error.kind() == ErrorKind::TimedOut) {
-        return format!("{why}; {NO_CONNECTION}");
+    if let Some(database) = engine.database().filter(|_| !is_rejected_login(&why))
+        && let Some(explained) = probe(database, spec, &why).await
+    {
+        return explained;
     }
-    if let Some((Ok(Some(found)), address)) = probe {
-        let found = match found {
-            Protocol::Database(kind) => kind,
-            Protocol::RefusingRedis(reason) if spec.kind == Kind::Redis => {
-                return for_source(spec, SourceError::new(Cause::Driver, reason));
-            }
-            Protocol::RefusingRedis(_) => Kind::Redis,
-            Protocol::Other(name) => {
-                let (kind, port) = (spec.kind, default_port(spec.kind).unwrap_or_default());
-                return format!(
-                    "{why}; {address} serves {name}, so check the port, which for {kind} is usually {port}"
-                );
-            }
-        };
-        if found != spec.kind {
-            return format!(
-                "{address} is a {found} server, not {}; use the kind and URL scheme {found}, or correct the port",
-                spec.kind
-            );
-        }
-        // The probe is plaintext, and Redis serves TLS on a separate port.
-        if spec.url.as_deref().is_some_and(|url| url.starts_with("rediss://") || url.starts_with("valkeys://")) {
-            return format!(
-                "{why}; this port does not use TLS, so specify the server's tls-port, or connect unencrypted with \
-                 redis:// and no TLS options"
-            );
-        }
-    }
-    if let Some(remedy) = remedy(spec, &why) {
+    if let Some(remedy) = remedy(engine, spec, &why) {
         return format!("{why}; {remedy}");
     }
-    match native_client(spec.kind) {
+    match engine.database() {
         Some(_) if why.cause == Cause::Own => why.text,
-        Some(client) => format!(
-            "{why}; try the same address and user in {client} on this host, and check the server's log and that its \
-             version is supported (docs/SOURCES.md)"
+        Some(database) => format!(
+            "{why}; try the same address and user in {} on this host, and check the server's log and that its \
+             version is supported (docs/SOURCES.md)",
+            database.conventions().client
         ),
-        None if matches!(spec.kind, Kind::Command | Kind::File) => why.text,
-        None => format!("{why}; request the url with curl on this host, and check that it is a {} endpoint", spec.kind),
+        None if !engine.has_server() => why.text,
+        None => {
+            format!("{why}; request the url with curl on this host, and check that it is a {} endpoint", engine.name())
+        }
+    }
+}
+
+/// Explains an error by what the source's port answers, if that shows the cause.
+async fn probe(database: &dyn Database, spec: &SourceSpec, why: &SourceError) -> Option<String> {
+    let url = spec.url.as_deref()?;
+    let (address, kind) = (tcp_address(database, &Url::parse(url).ok()?)?, database.name());
+    match detect::protocol(&address).await {
+        Err(error) if is_unanswered(why) && error.kind() == ErrorKind::TimedOut => {
+            Some(format!("{why}; {NO_CONNECTION}"))
+        }
+        Err(_) | Ok(None) => None,
+        Ok(Some(Protocol::Other(name))) => Some(format!(
+            "{why}; {address} serves {name}, so check the port, which for {kind} is usually {}",
+            database.conventions().port
+        )),
+        Ok(Some(Protocol::Database(found) | Protocol::Refusing(found, _))) if found.name() != kind => {
+            let found = found.name();
+            Some(format!(
+                "{address} is a {found} server, not {kind}; use the kind and URL scheme {found}, or correct the port"
+            ))
+        }
+        Ok(Some(Protocol::Refusing(_, reason))) => {
+            Some(for_source(database, spec, SourceError::new(Cause::Driver, reason)))
+        }
+        // The probe is plaintext, and Redis serves TLS on a separate port.
+        Ok(Some(Protocol::Database(_))) => (url.starts_with("rediss://") || url.starts_with("valkeys://")).then(|| {
+            format!(
+                "{why}; this port does not use TLS, so specify the server's tls-port, or connect unencrypted with \
+                 redis:// and no TLS options"
+            )
+        }),
     }
 }
 
@@ -332,19 +245,17 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::engines::{self, mysql};
+    use crate::source::Kind;
 
     /// A driver's error. A MySQL error ends with its number in parentheses.
     fn driver(text: &str) -> SourceError {
         let number = text.rsplit_once('(').and_then(|(_, number)| number.strip_suffix(')')?.parse().ok());
-        SourceError::new(number.map_or(Cause::Driver, Cause::Mysql), text)
+        number.map_or_else(|| SourceError::new(Cause::Driver, text), |number| mysql::server_error(number, text))
     }
 
-    #[test]
-    fn mysql_client_host_never_matches_other_hosts() {
-        for (host, is_used) in [("10.0.0.7", true), ("::1", true), ("web-1", true), ("%", false), ("", false)] {
-            let why = format!("Access denied for user 'unum'@'{host}' (using password: NO) (1045)");
-            assert_eq!(mysql_client_host(&why), is_used.then_some(host));
-        }
+    async fn after_probing(spec: &SourceSpec, why: SourceError) -> String {
+        super::after_probing(engines::of(spec.kind), spec, why).await
     }
 
     #[tokio::test]
@@ -398,7 +309,7 @@ mod tests {
             (Kind::Mysql, "Plugin 'pam' is not loaded (1524)", "default password"),
         ] {
             let spec = SourceSpec { url: Some(format!("{kind}://unum@db")), ..SourceSpec::new(kind) };
-            assert!(for_source(&spec, driver(why)).contains(remedy), "{why}");
+            assert!(for_source(engines::of(kind), &spec, driver(why)).contains(remedy), "{why}");
         }
     }
 

@@ -10,19 +10,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use tokio::time::{Instant, timeout_at};
-use unum_host::Program;
 use unum_sdk::kill::{KillOutcome, SessionKill};
-
-use super::context::{Context, Options};
-use crate::engines::{mysql, postgres, redis};
-use crate::source::{Kind, SourceSpec};
 
 /// The remedy for a failure that has no specific one.
 pub(crate) const BY_HAND: &str = "try again, or kill the session in the database's own client as an administrator";
 
-/// A database whose sessions can be killed.
+/// The sessions of a database.
 #[async_trait]
-pub(crate) trait Database: Send + Sync {
+pub(crate) trait Sessions: Send + Sync {
     /// Connects and looks up a session. Returns `None` if no session has this ID.
     async fn find(&self, session_id: u64) -> Result<Option<Found>, String>;
 }
@@ -43,16 +38,6 @@ pub(crate) trait Handle: Send {
     async fn kill(self: Box<Self>, query_only: bool) -> KillOutcome;
 }
 
-/// The database of a source, if its kind has sessions. Does not connect.
-pub(crate) fn open(spec: &SourceSpec, program: &Program) -> Result<Option<Box<dyn Database>>, String> {
-    Ok(Some(match spec.kind {
-        Kind::Mysql => Box::new(mysql::Mysql::new(spec, program, Context::new(spec, Options::default()))?),
-        Kind::Postgres => Box::new(postgres::Postgres::new(spec, program, Context::new(spec, Options::default()))?),
-        Kind::Redis => Box::new(redis::Redis::new(spec, program, Context::new(spec, Options::default()))?),
-        _ => return Ok(None),
-    }))
-}
-
 /// A lower bound for an uptime that a server computes from two times in whole seconds.
 pub(crate) fn uptime_at_least(seconds: Option<&str>) -> Result<Duration, String> {
     let seconds = seconds.and_then(|seconds| seconds.trim().parse::<u64>().ok());
@@ -66,7 +51,7 @@ pub(crate) fn ended() -> KillOutcome {
 }
 
 /// Verifies and kills a session. Sends nothing after `deadline`.
-pub(crate) async fn kill(database: &dyn Database, request: &SessionKill, deadline: Instant) -> KillOutcome {
+pub(crate) async fn kill(database: &dyn Sessions, request: &SessionKill, deadline: Instant) -> KillOutcome {
     let found = match timeout_at(deadline, database.find(request.session_id)).await {
         Ok(Ok(None)) => return ended(),
         Ok(Err(why)) => return KillOutcome::Failed(format!("{why}; {BY_HAND}")),
@@ -102,7 +87,7 @@ mod tests {
     struct Fake(Duration);
 
     #[async_trait]
-    impl Database for Fake {
+    impl Sessions for Fake {
         async fn find(&self, _: u64) -> Result<Option<Found>, String> {
             std::thread::sleep(self.0);
             let (user, host, handle) = ("ann".into(), "app:1".into(), Box::new(Self(self.0)));

@@ -4,20 +4,20 @@ use clap::ValueEnum;
 use unum_proto::schemas::evidence::LOG;
 use unum_sdk::{DiagnosticCode, Value};
 
-use crate::source::grants::native_client;
-use crate::source::{Capability, Kind, Missing, TableSelection};
+use crate::engines::Engine;
+use crate::source::{Capability, Missing, TableSelection};
 
 /// The value of `sources.capabilities` for a source that has been read. NULL unless the source is a database.
 ///
 /// `gaps` are its missing and its unavailable data. `wanted` has `statement_plans` only with `plans = true`.
 pub(super) fn column(
-    kind: Kind,
+    engine: &dyn Engine,
     allow_kill: bool,
     allow_collectors: bool,
     wanted: &TableSelection,
     gaps: &[&Missing],
 ) -> Value {
-    if native_client(kind).is_none() {
+    if engine.database().is_none() {
         return Value::Null;
     }
     let is_allowed = |capability: &&Capability| match capability {
@@ -37,6 +37,8 @@ pub(super) fn column(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engines;
+    use crate::source::Kind;
 
     #[test]
     fn capability_needs_its_table_its_switch_and_no_gap() {
@@ -46,11 +48,14 @@ mod tests {
         let some_settings = Missing { exceptions: "work_mem".into(), ..read_only.clone() };
         let no_log = Missing::new(LOG.name, "unreadable", "");
         assert_eq!(
-            column(Kind::Postgres, true, false, &all, &[&some_settings]),
+            column(engines::of(Kind::Postgres), true, false, &all, &[&some_settings]),
             Value::from("kill, config, plans, logs")
         );
-        assert_eq!(column(Kind::Postgres, false, true, &all, &[&read_only, &no_log]), Value::from("plans, collectors"));
-        assert_eq!(column(Kind::Postgres, false, false, &status, &[]), Value::from(""));
-        assert_eq!(column(Kind::Command, false, false, &status, &[]), Value::Null);
+        assert_eq!(
+            column(engines::of(Kind::Postgres), false, true, &all, &[&read_only, &no_log]),
+            Value::from("plans, collectors")
+        );
+        assert_eq!(column(engines::of(Kind::Postgres), false, false, &status, &[]), Value::from(""));
+        assert_eq!(column(engines::of(Kind::Command), false, false, &status, &[]), Value::Null);
     }
 }

@@ -11,11 +11,8 @@ use super::discovery::Membership;
 use super::manifest::Manifest;
 use super::poll::{self, Numbered};
 use super::{settings, warnings};
-use crate::engines::{accounts, remedies};
-use crate::readers::collector;
-use crate::source::grants::native_client;
-use crate::source::within;
-use crate::source::{Capability, Reading, SourceError};
+use crate::engines::remedies;
+use crate::source::{Capability, Reading, SourceError, within};
 
 /// The time limit for generating a grant script. It is long because finding the missing privileges visits every
 /// database of a PostgreSQL server.
@@ -39,7 +36,7 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             && let Err(why) = membership.refresh(&declared.sources[0].spec).await
         {
             failing += 1;
-            let why = remedies::for_source(&declared.sources[0].spec, why);
+            let why = remedies::for_source(declared.sources[0].engine, &declared.sources[0].spec, why);
             print(&format!("{}/{} discovery: FAILS: {why}", declared.node_type, declared.id))?;
         }
         for node in membership.nodes(declared) {
@@ -58,25 +55,25 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             Err(why) => {
                 failing += 1;
                 incomplete.extend(remedies::is_denied(&why).then_some(source));
-                print(&format!("{title}: FAILS: {}", remedies::after_probing(&source.spec, why).await))?;
+                print(&format!("{title}: FAILS: {}", remedies::after_probing(source.engine, &source.spec, why).await))?;
             }
             Ok(reading) => {
                 print(&format!("{title}: {}", reading.version.as_deref().unwrap_or("ok")))?;
                 show(&source.node, &reading, print)?;
                 if let Some(account) = &source.context.options().collector {
-                    let failure = collector::probe(&source.spec, account).await.err();
+                    let failure = source.engine.probe_collectors(&source.spec, account).await.err();
                     failing += i32::from(failure.is_some());
                     let outcome = failure.map_or("ok".into(), |why| format!("FAILS: {}", why.message));
                     print(&format!("  collectors as {}: {outcome}", account.user))?;
                 }
-                if let Some(warning) = warnings::of_server(&reading) {
+                if let Some(warning) = source.engine.database().and_then(|database| database.warning(&reading)) {
                     tracing::warn!("{title}: {warning}");
                 }
                 incomplete.extend((source.allow_kill || !reading.missing.is_empty()).then_some(source));
                 for missing in source.context.unavailable_data() {
                     print(&format!("  unavailable {missing}"))?;
                 }
-                for warning in warnings::of_reading(&source.spec, &reading) {
+                for warning in warnings::of_reading(source.engine, &source.spec, &reading) {
                     print(&format!("  warning: {warning}"))?;
                 }
                 for pattern in source.mask_settings.unmatched(&reading) {
@@ -95,19 +92,21 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
 }
 
 async fn show_script(source: &Numbered, print: Print) -> Result<(), Error> {
-    let Some(client) = native_client(source.spec.kind) else { return Ok(()) };
+    let Some(database) = source.engine.database() else { return Ok(()) };
     let capabilities = Vec::from_iter(source.allow_kill.then_some(Capability::Kill));
-    let missing =
-        async { accounts(&source.spec, source.context.options(), &source.program)?.missing(&capabilities).await };
+    let missing = async {
+        database.accounts(&source.spec, source.context.options(), &source.program)?.missing(&capabilities).await
+    };
     let script = match within(SCRIPT_TIMEOUT, missing).await {
         Ok(script) => script,
         Err(why) => return print(&format!("{}: cannot list the missing privileges: {why}", source.node)),
     };
     script.notes.iter().try_for_each(|note| print(&format!("{}: {note}", source.node)))?;
     if !script.statements.is_empty() {
+        let client = database.conventions().client;
         print(&format!("{}: to grant the missing privileges, run in {client} as an administrator:", source.node))?;
     }
-    script.lines().iter().try_for_each(|line| print(line))
+    database.script_lines(&script).iter().try_for_each(|line| print(line))
 }
 
 pub(crate) async fn read(source: &Numbered) -> Result<Reading, SourceError> {
@@ -115,7 +114,7 @@ pub(crate) async fn read(source: &Numbered) -> Result<Reading, SourceError> {
     if let Some(table) = poll.interrupted_at {
         return Err(format!("no answer for {table} in time; raise timeout, or omit the table from tables").into());
     }
-    if let Some(only_table) = poll.reading.missing.first().filter(|_| source.context.options().is_pprof) {
+    if let Some(only_table) = poll.reading.missing.first().filter(|_| source.engine.needs_all_tables()) {
         return Err(only_table.to_string().into());
     }
     source.context.add_evidence(&source.program, &source.wanted, true, &mut poll.reading).await;

@@ -14,9 +14,9 @@ use unum_proto::model::limits::NODE_NAME_CHARS_MAX;
 
 use super::manifest::NodeSpec;
 use super::source_entry::SourceEntry;
-use crate::engines::{MEMBERS_MAX, Member, members, remedies};
+use crate::engines::{self, MEMBERS_MAX, Member, members, remedies};
 use crate::readers::context::{Options, Scope};
-use crate::source::{Kind, SourceError, SourceSpec, Tls};
+use crate::source::{SourceError, SourceSpec, Tls};
 
 /// The member list is refreshed once every this many polling intervals.
 const LIST_INTERVALS: u32 = 6;
@@ -50,7 +50,7 @@ impl Membership {
             }
             Err(why) => why,
         };
-        let servers = self.members.iter().map(|(member, _)| member).filter(|member| member.kind == Kind::Tidb);
+        let servers = self.members.iter().map(|(member, _)| member).filter(|member| member.serves_sql());
         for server in self.substitute.iter().chain(servers).cloned().collect::<Vec<_>>() {
             // Ignore errors here, because each server's own node reports why that server cannot be read.
             if let Ok(listed) = members(&at_server(template, &server)).await {
@@ -107,12 +107,13 @@ fn member_node(cluster: &NodeSpec, status_tls: &Tls, member: &Member) -> NodeSpe
     let spec = SourceSpec {
         url: Some(format!("{scheme}://{}", member.status_address)),
         tls: status_tls.clone(),
-        interval: sql.spec.period(if member.kind == Kind::Tidb { TIDB_STATUS_INTERVALS } else { STATUS_INTERVALS }),
+        interval: sql.spec.period(if member.serves_sql() { TIDB_STATUS_INTERVALS } else { STATUS_INTERVALS }),
         timeout: sql.spec.timeout,
         redact: sql.spec.redact,
         ..SourceSpec::new(member.kind)
     };
     let status = SourceEntry {
+        engine: engines::of(member.kind),
         spec,
         allow_kill: false,
         options: Options { local: sql.options.local, ..Options::default() },
@@ -130,7 +131,7 @@ fn member_node(cluster: &NodeSpec, status_tls: &Tls, member: &Member) -> NodeSpe
         version: None,
         labels: cluster.labels.clone().into_iter().chain(labels.map(|(name, value)| (name.into(), value))).collect(),
         host: false,
-        sources: if member.kind == Kind::Tidb { vec![sql, status] } else { vec![status] },
+        sources: if member.serves_sql() { vec![sql, status] } else { vec![status] },
         ..cluster.clone()
     }
 }
@@ -195,7 +196,7 @@ impl Discovery {
                 match known.refresh(&spec).await {
                     Ok(()) => drop(sender.send_replace(known.clone())),
                     Err(why) => {
-                        let why = remedies::for_source(&spec, why);
+                        let why = remedies::for_source(engines::of(spec.kind), &spec, why);
                         tracing::warn!(address = spec.address(), why, "cannot list the TiDB cluster's members");
                     }
                 }
@@ -210,6 +211,7 @@ impl Discovery {
 mod tests {
     use super::*;
     use crate::runtime::manifest::File;
+    use crate::source::Kind;
 
     fn declared(keys: &str) -> Result<NodeSpec, String> {
         let text = format!("[[node]]\ntype = 'tidb_cluster'\nid = 'shop'\ndiscover = true\n[[node.source]]\n{keys}");

@@ -8,13 +8,13 @@ use unum_sdk::kill::KillOutcome;
 
 use super::manifest::NodeSpec;
 use super::push_loop::Node;
-use crate::readers::kill::{kill, open};
+use crate::readers::kill::kill;
 
 /// Answers kill requests once the agent holds the node's lease. Without the opt-in, it answers with a refusal.
 pub(super) fn start(node: &mut Node, spec: &NodeSpec, program: &Program) -> Result<(), String> {
     // At most one source of a node publishes `processlist`.
     let Some(source) = spec.sources.iter().find(|source| source.has_sessions()) else { return Ok(()) };
-    let database = Arc::new(if source.allow_kill { open(&source.spec, program)? } else { None });
+    let database = Arc::new(if source.allow_kill { source.engine.sessions(&source.spec, program)? } else { None });
     let refusal = format!(
         "its agent does not allow it; to set allow_kill = true, run on the agent's host: unum database allow {}/{} kill \
          --admin USER",

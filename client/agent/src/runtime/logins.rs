@@ -11,7 +11,7 @@ use super::feed::Feeder;
 use super::poll::{Numbered, supervised};
 use super::source_state::Shared;
 use crate::readers::budget::{self, LOGIN};
-use crate::source::{Cause, Kind, SourceError, now_us};
+use crate::source::{Cause, Refusal, SourceError, now_us};
 
 /// The time between logins while they succeed.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -44,7 +44,7 @@ impl Default for Logins {
 
 impl Logins {
     fn after_failure(&self, error: &SourceError, at_us: i64) -> Self {
-        if is_own_limit(error) {
+        if error.refusal() == Some(Refusal::AccountLimit) {
             return Self { pause: Some(OWN_LIMIT_PAUSE), ..Self::default() };
         }
         if error.code() == DiagnosticCode::AuthenticationFailed {
@@ -57,22 +57,15 @@ impl Logins {
             // The agent cannot read its password or certificates.
             Cause::Own => (None, INTERVAL),
             Cause::Timeout | Cause::Driver => (Some(since_us), pause),
-            Cause::Mysql(_) | Cause::Postgres(_) | Cause::Redis(_) => (Some(since_us), pause.min(REFUSED_PAUSE_MAX)),
+            Cause::Server { .. } => (Some(since_us), pause.min(REFUSED_PAUSE_MAX)),
         };
         Self { error: Some(error.to_string()), failing_since_us, pause: Some(pause) }
     }
 }
 
-/// Whether the server has refused only because of a limit on the agent's account.
-fn is_own_limit(error: &SourceError) -> bool {
-    // PostgreSQL uses one SQLSTATE for the limits of the server, a database and a role.
-    let is_of_role = matches!(&error.cause, Cause::Postgres(state) if state == "53300") && error.contains("for role");
-    is_of_role || error.is_mysql(&[1203, 1226])
-}
-
 /// Logs in to a database periodically and on SIGHUP, until the future is dropped. The next poll publishes the result.
 pub(super) async fn check(source: Numbered, shared: Shared, mut feeder: Feeder) {
-    if !matches!(source.spec.kind, Kind::Mysql | Kind::Postgres | Kind::Redis) {
+    if source.engine.database().is_none() {
         return;
     }
     let (mut tried_at, mut tried_password) = (Instant::now(), None);
@@ -106,8 +99,8 @@ pub(super) async fn check(source: Numbered, shared: Shared, mut feeder: Feeder) 
 mod tests {
     use super::*;
 
-    fn postgres(state: &str, message: &str) -> SourceError {
-        SourceError::new(Cause::Postgres(state.into()), message)
+    fn refused(refusal: Refusal) -> SourceError {
+        SourceError::new(Cause::Server { code: String::new(), refusal }, format!("{refusal:?}"))
     }
 
     /// The number of attempts while every login fails with `error`.
@@ -123,19 +116,17 @@ mod tests {
     #[test]
     fn failed_logins_neither_lock_the_account_nor_block_the_host_nor_flood_the_log() {
         let (day, year) = (Duration::from_secs(86_400), Duration::from_secs(365 * 86_400));
-        assert_eq!(attempts(&SourceError::new(Cause::Mysql(1045), "Access denied"), year), 1);
+        assert_eq!(attempts(&refused(Refusal::Login), year), 1);
         assert!(attempts(&SourceError::new(Cause::Timeout, "no answer"), year) < 100);
-        assert!((288..320).contains(&attempts(&postgres("28000", "pg_hba.conf rejects connection"), day)));
+        assert!((288..320).contains(&attempts(&refused(Refusal::Other), day)));
     }
 
     #[test]
     fn only_failures_that_can_affect_other_clients_count() {
         for (error, is_shown, counts) in [
-            (postgres("53300", "sorry, too many clients already"), true, true),
-            (postgres("53300", "too many connections for role \"unum\""), false, false),
-            (postgres("28P01", "password authentication failed for user \"unum\""), true, false),
-            (SourceError::new(Cause::Mysql(1040), ""), true, true),
-            (SourceError::new(Cause::Mysql(1226), ""), false, false),
+            (refused(Refusal::Other), true, true),
+            (refused(Refusal::AccountLimit), false, false),
+            (refused(Refusal::Login), true, false),
             (SourceError::from("cannot read the password file"), true, false),
         ] {
             let logins = Logins::default().after_failure(&error, 7).after_failure(&error, 9);

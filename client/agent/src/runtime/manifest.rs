@@ -16,11 +16,10 @@ use unum_sdk::{Error, NodeKey};
 
 use super::poll::Numbered;
 use super::source_entry::SourceEntry;
-use crate::engines::remedies;
+use crate::engines::{Engine, remedies};
 use crate::readers::budget::Budget;
 use crate::readers::context::{Context, Options, Scope};
-use crate::source::{Kind, Tls};
-use crate::{engines, source};
+use crate::source::{self, Tls};
 
 /// Size limit for the agent's configuration file.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -234,10 +233,10 @@ impl NodeSpec {
             own.chain(hosts).map(|table| (table.to_owned(), "the agent".to_owned())).collect();
         let mut numbered = Vec::new();
         for (number, entry) in self.sources.iter().enumerate() {
-            let (spec, kind) = (&entry.spec, entry.kind_name());
-            let alike = self.sources.iter().filter(|other| other.kind_name() == kind).count();
-            let before = self.sources[..number].iter().filter(|other| other.kind_name() == kind).count();
-            let name = if alike > 1 { format!("{kind}_{}", before + 1) } else { kind };
+            let (engine, spec) = (entry.engine, &entry.spec);
+            let alike = self.sources.iter().filter(|other| other.engine == engine).count();
+            let before = self.sources[..number].iter().filter(|other| other.engine == engine).count();
+            let name = if alike > 1 { format!("{}_{}", engine.name(), before + 1) } else { engine.name().to_owned() };
             let to_error = |why: String| format!("source {name} of node {key}: {why}");
             // A default table that a later version added must not make an existing file invalid.
             let yields = |table: &str| {
@@ -247,17 +246,14 @@ impl NodeSpec {
                 };
                 let is_shared =
                     [EVENTS.name, LOG.name, MEMORY_CONSUMERS.name].contains(&table) && filled.contains_key(table);
-                // TiDB reports its memory only on the status port.
-                let has_profile = |other: &SourceEntry| {
-                    other.options.is_pprof || (other.spec.kind == Kind::Tidb && spec.kind == Kind::Mysql)
-                };
+                let has_profile = |other: &SourceEntry| other.engine.profiles_memory_for(engine);
                 let is_profiled = table == MEMORY_CONSUMERS.name && self.sources.iter().any(has_profile);
                 let is_taken = is_shared || is_profiled || self.sources.iter().any(names_it);
-                spec.tables.is_none() && is_taken && !is_released && !entry.options.is_pprof
+                spec.tables.is_none() && is_taken && !is_released && !engine.needs_all_tables()
             };
             let wanted = entry.tables().map_err(to_error)?.without(yields);
             let state_dir = state_dir.map(|dir| dir.join(format!("agent-{}-{}-{name}.source", key.node_type, key.id)));
-            let context = Context::new(spec, Options { state_dir, ..entry.options.clone() });
+            let context = Context::new(spec, Options { state_dir, ..entry.options.clone() }, engine.logging());
             if context.is_requested(PLANS.name) && !(entry.options.plans && wanted.has(PLANS.name)) {
                 return Err(to_error(
                     "plans require a mysql or postgres source with both plans = true and the table statement_plans; \
@@ -265,7 +261,7 @@ impl NodeSpec {
                         .into(),
                 ));
             }
-            validate_log(spec.kind, &entry.options).map_err(to_error)?;
+            validate_log(engine, &entry.options).map_err(to_error)?;
             let wanted = wanted.without(|table| table == PLANS.name && !entry.options.plans);
             let wanted = wanted.without(|table| is_out_of_scope(entry.options.scope, table));
             if entry.allow_kill && !entry.has_sessions() {
@@ -277,8 +273,7 @@ impl NodeSpec {
             }
             let runs_collectors = |entry: &SourceEntry| entry.options.collector.is_some();
             if runs_collectors(entry)
-                && (!matches!(spec.kind, Kind::Mysql | Kind::Postgres)
-                    || self.sources[..number].iter().any(runs_collectors))
+                && (!engine.reads("collector") || self.sources[..number].iter().any(runs_collectors))
             {
                 return Err(to_error(
                     "only one mysql or postgres source of a node can have collector; remove it".into(),
@@ -304,12 +299,13 @@ impl NodeSpec {
                 }
             }
             let Some(program) = program else { continue };
-            let source = engines::open_with(spec, program, context.clone());
-            let source = Arc::from(source.map_err(|why| to_error(remedies::for_source(spec, why)))?);
+            let source = engine.open(spec, program, context.clone());
+            let source = Arc::from(source.map_err(|why| to_error(remedies::for_source(engine, spec, why)))?);
             numbered.push(Numbered {
                 number,
                 node: key.clone(),
                 name: name.clone(),
+                engine,
                 spec: spec.clone(),
                 source,
                 wanted,
@@ -325,7 +321,7 @@ impl NodeSpec {
 }
 
 /// Checks the options that locate a source's log.
-fn validate_log(kind: Kind, options: &Options) -> Result<(), String> {
+fn validate_log(engine: &dyn Engine, options: &Options) -> Result<(), String> {
     let key = match (&options.error_log, options.journal_unit.as_deref()) {
         (None, None) => return Ok(()),
         (Some(_), Some(_)) => return Err("error_log and journal_unit both name the log; remove one".into()),
@@ -333,7 +329,10 @@ fn validate_log(kind: Kind, options: &Options) -> Result<(), String> {
         (None, Some(_)) => "journal_unit",
         (Some(_), None) => "error_log",
     };
-    if kind.tables().contains(&LOG.name) { Ok(()) } else { Err(format!("a {kind} source reads no log; remove {key}")) }
+    match engine.tables().contains(&LOG.name) {
+        true => Ok(()),
+        false => Err(format!("a {} source reads no log; remove {key}", engine.name())),
+    }
 }
 
 /// The tables that all servers of a cluster share.
@@ -347,7 +346,7 @@ fn is_out_of_scope(scope: Option<Scope>, table: &str) -> bool {
 
 /// Checks the options for discovery and scopes.
 fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
-    if node.sources.iter().any(|source| source.options.scope.is_some() && source.spec.kind != Kind::Mysql) {
+    if node.sources.iter().any(|source| source.options.scope.is_some() && !source.engine.reads("scope")) {
         return Err("scope applies only to a TiDB source of kind mysql; remove it");
     }
     match node.sources.as_slice() {
@@ -355,7 +354,7 @@ fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
             Err("status_tls requires discover = true; remove it, and for a source's own connection, set its tls")
         }
         _ if !node.discover => Ok(()),
-        [SourceEntry { spec, options, .. }] if spec.kind == Kind::Mysql => {
+        [SourceEntry { engine, spec, options, .. }] if engine.reads("scope") => {
             let has_file = [&spec.slow_log, &spec.config_file, &options.error_log].iter().any(|path| path.is_some());
             let has_file = has_file || options.journal_unit.is_some();
             if has_file || options.scope.is_some() || spec.url.as_ref().is_some_and(|url| url.contains("socket=")) {

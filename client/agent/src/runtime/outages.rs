@@ -8,7 +8,8 @@ use unum_proto::schemas;
 use unum_sdk::Table;
 
 use super::update::Outage;
-use crate::source::{Kind, Reading, SourceSpec, TableSelection};
+use crate::engines::Engine;
+use crate::source::{Reading, SourceSpec, TableSelection};
 
 /// The table name that denotes an outage of the whole monitored program.
 const WHOLE_NODE: &str = "";
@@ -34,7 +35,13 @@ impl Outages {
     }
 
     /// Records a poll that failed entirely.
-    pub(super) fn failed(&mut self, spec: &SourceSpec, wanted: &TableSelection, began: Instant) {
+    pub(super) fn failed(
+        &mut self,
+        engine: &'static dyn Engine,
+        spec: &SourceSpec,
+        wanted: &TableSelection,
+        began: Instant,
+    ) {
         let mut tables: Vec<String> = match self.known.is_empty() {
             true => wanted
                 .names()
@@ -46,14 +53,20 @@ impl Outages {
             false => self.known.iter().cloned().collect(),
         };
         // A failing command or file says nothing about the node's database.
-        tables.retain(|table| table != WHOLE_NODE || !matches!(spec.kind, Kind::Command | Kind::File));
+        tables.retain(|table| table != WHOLE_NODE || engine.has_server());
         for table in tables {
-            self.begin(table, format!("the {} source is failing; see cluster_sources", spec.kind), began);
+            self.begin(table, format!("the {} source is failing; see cluster_sources", engine.name()), began);
         }
     }
 
     /// Records a successful poll. Adds an empty table for each one that was never readable, so that queries of it warn.
-    pub(super) fn succeeded(&mut self, kind: Kind, wanted: &TableSelection, reading: &mut Reading, began: Instant) {
+    pub(super) fn succeeded(
+        &mut self,
+        engine: &dyn Engine,
+        wanted: &TableSelection,
+        reading: &mut Reading,
+        began: Instant,
+    ) {
         let names = reading.tables.iter().map(|table| table.schema.name.as_str());
         let read: BTreeSet<String> = names
             .chain(reading.config.is_some().then_some(CONFIG_TABLE))
@@ -65,9 +78,9 @@ impl Outages {
         for missing in
             reading.missing.iter().filter(|missing| wanted.has(missing.table) && !read.contains(missing.table))
         {
-            // Publish an empty snapshot of a table that was never read. Skip PD, which publishes most of its tables
-            // under the cluster's node instead of this one.
-            if kind != Kind::Pd
+            // Publish an empty snapshot of a table that was never read. The table may belong to the cluster's node
+            // instead.
+            if !engine.has_cluster_tables()
                 && !self.known.contains(missing.table)
                 && !self.current.contains_key(missing.table)
                 && let Some(schema) = schemas::current::table(missing.table)

@@ -12,9 +12,10 @@ use unum_proto::schemas::workload::SESSION_SAMPLES;
 use unum_sdk::{DiagnosticCode, NodeKey, TableSnapshot};
 
 use super::masked_settings::MaskedSettings;
+use crate::engines::Engine;
 use crate::readers::budget::{self, Budget};
 use crate::readers::context::{Context, Progress};
-use crate::source::{Cause, Kind, Missing, Reading, Source, SourceError, SourceSpec, TableSelection, URGENT};
+use crate::source::{Cause, Missing, Reading, Source, SourceError, SourceSpec, TableSelection, URGENT};
 
 /// How often a running poll publishes the tables that it has finished reading. A poll that completes within this time
 /// results in a single push.
@@ -124,6 +125,7 @@ pub(crate) struct Numbered {
     pub node: NodeKey,
     /// The name shown in the `sources` table.
     pub name: String,
+    pub engine: &'static dyn Engine,
     pub spec: SourceSpec,
     pub source: Arc<dyn Source>,
     pub wanted: TableSelection,
@@ -138,10 +140,5 @@ impl Numbered {
     /// The time between two reads of `table`, unless the budget extends it.
     pub(super) fn period(&self, table: &str) -> Duration {
         self.context.period(table, &self.spec)
-    }
-
-    /// Whether the source can report cluster-wide tables.
-    pub(super) fn has_clusters(&self) -> bool {
-        self.spec.kind == Kind::Pd
     }
 }

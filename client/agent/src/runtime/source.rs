@@ -10,14 +10,13 @@ use unum_proto::schemas;
 use unum_sdk::TableSnapshot;
 use unum_sdk::config::config_table;
 
-use super::capabilities;
 use super::feed::Feeder;
 use super::lifecycle::Lifecycle;
-use super::logins;
 use super::outages::{self, Outages};
 use super::poll::{self, Numbered, Poll, supervised};
 use super::source_state::{Shared, State, listed};
 use super::update::FeedUpdate;
+use super::{capabilities, logins};
 use crate::engines::remedies;
 use crate::readers::budget::{self, SAMPLER};
 use crate::readers::samples::SAMPLE_INTERVAL;
@@ -81,7 +80,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
     let mut lifecycle = Lifecycle::default();
     let mut state = State {
         name: source.name.clone(),
-        kind: source.context.options().kind_name(&source.spec),
+        kind: source.engine.name().to_owned(),
         address: source.spec.address(),
         ..State::default()
     };
@@ -116,7 +115,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
                 if let Some(table) = interrupted_at {
                     wanted = report_unreached(wanted, table, &outages, &mut reading);
                 }
-                outages.succeeded(source.spec.kind, &wanted, &mut reading, began);
+                outages.succeeded(source.engine, &wanted, &mut reading, began);
                 // Retry missing settings and unreached tables in the next poll.
                 let is_read = |table: &&&str| match interrupted_at {
                     Some(_) => reading.has(table),
@@ -133,14 +132,18 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
             Err(why) => {
                 // Suggest a configuration fix only if the source has never worked. Otherwise it is more likely down
                 // than misconfigured.
-                let remedy = state.last_success_us.is_none().then(|| remedies::remedy(&source.spec, &why)).flatten();
+                let remedy = state
+                    .last_success_us
+                    .is_none()
+                    .then(|| remedies::remedy(source.engine, &source.spec, &why))
+                    .flatten();
                 state.problems =
                     vec![Missing::new("", &why, remedy.as_deref().unwrap_or_default()).with_code(why.code())];
                 let why = remedy.map_or_else(|| why.to_string(), |remedy| format!("{why}; {remedy}"));
                 if state.failures == 0 {
                     tracing::warn!(node = %source.node, source = source.name, address = state.address, why, "cannot read source");
                 }
-                outages.failed(&source.spec, &source.wanted, began);
+                outages.failed(source.engine, &source.spec, &source.wanted, began);
                 lifecycle.failed(&why, began).into_iter().for_each(|event| source.context.event(event));
                 // The log often has the cause.
                 let mut evidence = Reading::default();
@@ -153,7 +156,7 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
                 state.message = Some(why);
                 let doubled = source.spec.interval * 2u32.saturating_pow(state.failures.min(16) as u32);
                 let pause = doubled.min(BACK_OFF_MAX).max(source.spec.interval);
-                if source.has_clusters() {
+                if source.engine.has_cluster_tables() {
                     // Leave the cluster's tables to the current leader's agent. Sending fails only during shutdown.
                     let _ = clusters.send((source.number, None)).await;
                 }
@@ -165,13 +168,8 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         if state.failures == 0 {
             let gaps: Vec<_> = state.problems.iter().chain(&state.unavailable).collect();
             let allow_collectors = source.context.options().collector.is_some();
-            state.capabilities = Some(capabilities::column(
-                source.spec.kind,
-                source.allow_kill,
-                allow_collectors,
-                &source.wanted,
-                &gaps,
-            ));
+            state.capabilities =
+                Some(capabilities::column(source.engine, source.allow_kill, allow_collectors, &source.wanted, &gaps));
         }
         state.costs = source.budget.rows(&source.name);
         shared.set_state(source.number, state.clone()).await;
@@ -225,7 +223,7 @@ async fn take(
     if let Some(Cluster { tables, config: Some(entries), .. }) = &mut cluster {
         state.add_config(config_table(entries.clone()), tables);
     }
-    if source.has_clusters() {
+    if source.engine.has_cluster_tables() {
         // Sending fails only during shutdown.
         let _ = clusters.send((source.number, cluster)).await;
     }

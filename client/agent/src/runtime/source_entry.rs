@@ -8,16 +8,16 @@ use std::fmt;
 use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{DeserializeSeed, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use unum_proto::schemas::current::MEMORY_CONSUMERS;
 use unum_proto::schemas::processlist;
 
 use super::masked_settings::MaskedSettings;
-use crate::engines::pprof;
+use crate::engines::{self, Engine};
 use crate::readers::context::Options;
-use crate::source::{Kind, SourceSpec, TableSelection};
+use crate::source::{SourceSpec, TableSelection};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SourceEntry {
+    pub engine: &'static dyn Engine,
     pub spec: SourceSpec,
     /// Whether `KILL … ON NODE` may kill the database's sessions.
     pub allow_kill: bool,
@@ -26,16 +26,8 @@ pub(crate) struct SourceEntry {
 }
 
 impl SourceEntry {
-    pub(crate) fn kind_name(&self) -> String {
-        self.options.kind_name(&self.spec)
-    }
-
     pub(super) fn tables(&self) -> Result<TableSelection, String> {
-        let named = self.spec.tables.as_deref();
-        match self.options.is_pprof {
-            true => TableSelection::among(&[MEMORY_CONSUMERS.name], pprof::KIND, named),
-            false => TableSelection::of(self.spec.kind, named),
-        }
+        TableSelection::among(self.engine.tables(), self.engine.name(), self.spec.tables.as_deref())
     }
 
     /// Whether the source publishes `processlist`.
@@ -63,12 +55,14 @@ impl<'de> Visitor<'de> for Section {
         let mut filter = Filter {
             map,
             is_at_kind: false,
+            engine: None,
             allow_kill: false,
             mask_settings: MaskedSettings::default(),
             options: Options::default(),
         };
         let spec = SourceSpec::deserialize(MapAccessDeserializer::new(&mut filter))?;
         Ok(SourceEntry {
+            engine: filter.engine.ok_or_else(|| serde::de::Error::missing_field("kind"))?,
             spec,
             allow_kill: filter.allow_kill,
             mask_settings: filter.mask_settings,
@@ -82,6 +76,7 @@ struct Filter<A> {
     map: A,
     /// Whether the next value is that of `kind`.
     is_at_kind: bool,
+    engine: Option<&'static dyn Engine>,
     allow_kill: bool,
     mask_settings: MaskedSettings,
     options: Options,
@@ -160,30 +155,28 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Filter<A> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
         if std::mem::take(&mut self.is_at_kind) {
-            return self.map.next_value_seed(KindSeed { seed, is_pprof: &mut self.options.is_pprof });
+            return self.map.next_value_seed(KindSeed { seed, engine: &mut self.engine });
         }
         self.map.next_value_seed(seed)
     }
 }
 
-/// Reads the value of `kind`, which can also be `pprof`.
+/// Reads the value of `kind`, which can also name an engine that has no variant of its own.
 struct KindSeed<'a, V> {
     seed: V,
-    is_pprof: &'a mut bool,
+    engine: &'a mut Option<&'static dyn Engine>,
 }
 
 impl<'de, V: DeserializeSeed<'de>> DeserializeSeed<'de> for KindSeed<'_, V> {
     type Value = V::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Self::Value, D::Error> {
-        let mut name = String::deserialize(deserializer)?;
-        if name == pprof::KIND {
-            *self.is_pprof = true;
-            name = Kind::Prometheus.to_string();
-        }
-        // The only possible error is an unknown variant, which ends with the list of kinds.
-        let kind = self.seed.deserialize(StrDeserializer::<serde::de::value::Error>::new(&name));
-        kind.map_err(|error| serde::de::Error::custom(format!("{error}, `{}`", pprof::KIND)))
+        let name = String::deserialize(deserializer)?;
+        let engine = *self.engine.insert(engines::named(&name).ok_or_else(|| {
+            let names: Vec<_> = engines::ALL.iter().map(|engine| engine.name()).collect();
+            serde::de::Error::custom(format!("unknown variant `{name}`, expected one of `{}`", names.join("`, `")))
+        })?);
+        self.seed.deserialize(StrDeserializer::new(&engine.kind().to_string()))
     }
 }
 

@@ -7,12 +7,8 @@ use super::manifest::NodeSpec;
 use super::push_loop::ttl_of;
 use super::source_entry::SourceEntry;
 use crate::engines::address::malformed_query;
-use crate::source::Kind::{self, Command, File, Mysql, Pd, Postgres, Prometheus, Redis, Tidb, Tikv};
+use crate::engines::{self, Engine};
 use crate::source::{Reading, SourceSpec};
-
-const SERVERS: &[Kind] = &[Mysql, Postgres, Redis, Tidb, Pd, Tikv, Prometheus];
-const METRICS: &[Kind] = &[Tidb, Pd, Tikv, Prometheus];
-const TEXT: &[Kind] = &[Command, File];
 
 /// Warnings about a `[[node]]` section and its sources.
 pub(crate) fn of_node(node: &NodeSpec) -> Vec<String> {
@@ -31,33 +27,34 @@ pub(crate) fn of_node(node: &NodeSpec) -> Vec<String> {
     all.map(|warning| format!("{}/{}: {warning}", node.node_type, node.id)).collect()
 }
 
-fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
-    // Each key, whether it is set, and the kinds that read it.
-    let keys: &[(&str, bool, &[Kind])] = &[
-        ("url", spec.url.is_some(), SERVERS),
-        ("password", spec.password.is_some(), SERVERS),
-        ("tls", spec.tls != Default::default(), SERVERS),
-        ("config_file", spec.config_file.is_some(), &[Mysql, Postgres, Redis, Tidb, Pd, Tikv]),
-        ("slow_log", spec.slow_log.is_some(), &[Mysql]),
-        ("exclude_databases", !options.exclude_databases.is_empty(), &[Mysql, Postgres]),
-        ("compatibility", options.compatibility.is_some(), &[Mysql, Postgres]),
-        ("search_path", !options.search_path.is_empty(), &[Postgres]),
-        ("cost_budget", options.cost_budget.is_some() && !options.is_pprof, &[Mysql, Postgres, Redis, Tidb, Pd]),
-        ("redact_logs", options.redact_logs.is_some(), &[Mysql, Postgres, Redis, Pd, Tikv]),
-        ("allow", spec.allow.is_some(), METRICS),
-        ("deny", !spec.deny.is_empty(), METRICS),
-        ("table", spec.table.is_some(), TEXT),
-        ("command", spec.command.is_some(), TEXT),
-        ("path", spec.path.is_some(), TEXT),
-        ("format", spec.format.is_some(), TEXT),
-        ("rows", spec.rows.is_some(), TEXT),
-        ("pattern", spec.pattern.is_some(), TEXT),
-        ("schema", options.schema.is_some(), TEXT),
+fn of_source(SourceEntry { engine, spec, options, .. }: &SourceEntry) -> Vec<String> {
+    // The keys that only some engines read, and whether each is set.
+    let keys = [
+        ("url", spec.url.is_some()),
+        ("password", spec.password.is_some()),
+        ("tls", spec.tls != Default::default()),
+        ("config_file", spec.config_file.is_some()),
+        ("slow_log", spec.slow_log.is_some()),
+        ("exclude_databases", !options.exclude_databases.is_empty()),
+        ("compatibility", options.compatibility.is_some()),
+        ("search_path", !options.search_path.is_empty()),
+        ("cost_budget", options.cost_budget.is_some()),
+        ("redact_logs", options.redact_logs.is_some()),
+        ("allow", spec.allow.is_some()),
+        ("deny", !spec.deny.is_empty()),
+        ("table", spec.table.is_some()),
+        ("command", spec.command.is_some()),
+        ("path", spec.path.is_some()),
+        ("format", spec.format.is_some()),
+        ("rows", spec.rows.is_some()),
+        ("pattern", spec.pattern.is_some()),
+        ("schema", options.schema.is_some()),
     ];
-    let ignored = keys.iter().filter(|(_, is_set, kinds)| *is_set && !kinds.contains(&spec.kind));
-    let ignored = ignored.map(|(key, _, kinds)| {
-        let kinds = kinds.iter().map(|kind| format!("\"{kind}\"")).collect::<Vec<_>>().join(" or ");
-        format!("a {} source ignores {key}; remove it, or move it to a source of kind {kinds}", options.kind_name(spec))
+    let ignored = keys.into_iter().filter(|(key, is_set)| *is_set && !engine.reads(key));
+    let ignored = ignored.map(|(key, _)| {
+        let readers = engines::ALL.iter().filter(|other| other.reads(key));
+        let kinds = readers.map(|other| format!("\"{}\"", other.name())).collect::<Vec<_>>().join(" or ");
+        format!("a {} source ignores {key}; remove it, or move it to a source of kind {kinds}", engine.name())
     });
     let omits = |tables: &[&str]| {
         spec.tables.as_ref().is_some_and(|named| !named.iter().any(|name| tables.contains(&name.as_str())))
@@ -81,39 +78,26 @@ fn of_source(SourceEntry { spec, options, .. }: &SourceEntry) -> Vec<String> {
             "the client certificate is incomplete; set both tls.cert and tls.key, or only tls.ca for the server's CA",
         ),
     ]);
-    let malformed = malformed_query(&url).filter(|_| matches!(spec.kind, Mysql | Postgres | Redis));
+    let malformed = malformed_query(&url).filter(|_| engine.database().is_some());
     ignored.chain(others).chain(malformed.map(|invalid| invalid.to_string())).collect()
 }
 
 /// Warnings about settings that had no effect on a successful reading, if it does not say why.
-pub(super) fn of_reading(spec: &SourceSpec, reading: &Reading) -> Vec<String> {
+pub(super) fn of_reading(engine: &dyn Engine, spec: &SourceSpec, reading: &Reading) -> Vec<String> {
     let url = spec.url.as_ref().and_then(|url| url::Url::parse(url).ok());
     let has_only_user = url.is_some_and(|url| !url.username().is_empty() && url.password().is_none());
+    let needs_password = engine.database().is_some_and(|database| database.conventions().anonymous_user.is_some());
     applicable([
         (
-            spec.kind == Redis && has_only_user && spec.password.is_none(),
+            needs_password && has_only_user && spec.password.is_none(),
             "without a password, the url's user is ignored; set password = { file = \"PATH\" }, or remove the user",
         ),
         (
-            (spec.allow.is_some() || !spec.deny.is_empty()) && has_no_rows(reading, "metrics"),
+            (spec.allow.is_some() || !spec.deny.is_empty()) && reading.has_no_rows("metrics"),
             "allow and deny leave no metrics; a pattern must match a whole name, as in allow = [\"node_*\"]",
         ),
     ])
     .collect()
-}
-
-/// A warning about a server setting that keeps a table empty without an error.
-pub(crate) fn of_server(reading: &Reading) -> Option<String> {
-    let config = reading.config.as_ref().filter(|_| has_no_rows(reading, "statements_summary"))?;
-    let (key, off, on) = [("pg_stat_statements.track", "none", "top"), ("compute_query_id", "off", "auto")]
-        .into_iter()
-        .find(|(key, off, _)| config.iter().any(|entry| entry.key == *key && entry.value.as_deref() == Some(*off)))?;
-    Some(format!("statements_summary is empty because {key} is {off}; set it to {on} on the server"))
-}
-
-fn has_no_rows(reading: &Reading, name: &str) -> bool {
-    !reading.lacks(name)
-        && reading.tables.iter().any(|table| table.schema.name.as_str() == name && table.rows.is_empty())
 }
 
 fn applicable<const N: usize>(warnings: [(bool, &'static str); N]) -> impl Iterator<Item = String> {

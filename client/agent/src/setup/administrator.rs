@@ -20,13 +20,12 @@ use super::add::AddArgs;
 use super::collectors;
 use super::service::Service;
 use super::system_login::SystemLogin;
-use super::target::{REDIS_DEFAULT_USER, Target};
-use crate::engines::{accounts, remedies};
+use super::target::Target;
 use crate::readers::context::Options;
 use crate::readers::system_user::SystemUser;
 use crate::runtime::check::{Print, SCRIPT_TIMEOUT};
 use crate::source::grants::Accounts;
-use crate::source::{Capability, Kind, SourceError, SourceSpec, Tls, within};
+use crate::source::{Capability, SourceError, SourceSpec, Tls, within};
 
 /// The variable that holds the administrator's password.
 pub const ADMIN_PASSWORD_VARIABLE: &str = "UNUM_ADMIN_PASSWORD";
@@ -50,7 +49,7 @@ pub(super) fn variable(name: &str) -> Result<Option<String>, Error> {
 /// The source with these credentials. `None` if the user needs a password.
 pub(super) fn login(target: &Target, spec: &SourceSpec, user: &str, password: Option<&str>) -> Option<SourceSpec> {
     // The driver would skip authentication, and act as the default user.
-    if spec.kind == Kind::Redis && user != REDIS_DEFAULT_USER && password.is_none() {
+    if target.conventions().anonymous_user.is_some_and(|anonymous| user != anonymous) && password.is_none() {
         return None;
     }
     Some(SourceSpec { url: Some(target.url(user, password)), password: None, ..spec.clone() })
@@ -160,7 +159,7 @@ impl Administrator {
         if password.is_none() && system_login.is_none() && origin == Origin::Caller {
             password = prompt(&name)?;
         }
-        if login(&target, &SourceSpec::new(target.kind), &name, password.as_deref()).is_none() {
+        if login(&target, &target.default_spec(), &name, password.as_deref()).is_none() {
             return Err(Error::Refused(format!("{name} needs a password; set {ADMIN_PASSWORD_VARIABLE}")));
         }
         let (tls_ca, may_configure, program) = (None, false, program.clone());
@@ -265,7 +264,9 @@ impl Administrator {
         let mut capabilities = self.capabilities.clone();
         capabilities.extend(allow_kill.then_some(Capability::Kill));
         let mut script = within(SCRIPT_TIMEOUT, account.missing(&capabilities)).await;
-        if let Some(agent) = agent.filter(|_| script.as_ref().is_err_and(remedies::uses_system_user)) {
+        if let Some(agent) =
+            agent.filter(|_| script.as_ref().is_err_and(|why| self.target.database.uses_system_user(why)))
+        {
             script = agent.call(SCRIPT_TIMEOUT, account.missing(&capabilities));
         }
         let script = script?;
@@ -278,7 +279,7 @@ impl Administrator {
             }
         }
         // `--configure` saves any Redis account but the default one.
-        if self.may_configure && self.target.user != REDIS_DEFAULT_USER {
+        if self.may_configure && !self.target.is_anonymous(&self.target.user) {
             return Ok(());
         }
         admin.how_to_persist(&self.target.user).await.map_or(Ok(()), |advice| note(format!("warning: {advice}")))
@@ -289,8 +290,8 @@ impl Administrator {
             return self.login_of(&self.name, self.password.as_deref(), access, &Options::default());
         };
         let url = Some(system.target.url(&self.name, None));
-        let spec = SourceSpec { url, timeout: access.timeout, ..SourceSpec::new(self.target.kind) };
-        accounts(&spec, &Options::default(), &self.program)
+        let spec = SourceSpec { url, timeout: access.timeout, ..self.target.default_spec() };
+        self.target.database.accounts(&spec, &Options::default(), &self.program)
     }
 
     fn login_of(
@@ -302,10 +303,9 @@ impl Administrator {
     ) -> Result<Box<dyn Accounts>, String> {
         let ca = self.tls_ca.as_ref().or(access.ca.as_ref()).cloned();
         let tls = Tls { ca, cert: access.cert.clone(), key: access.key.clone() };
-        let spec =
-            SourceSpec { tls, timeout: access.timeout, rows_max: access.rows_max, ..SourceSpec::new(self.target.kind) };
+        let spec = SourceSpec { tls, timeout: access.timeout, rows_max: access.rows_max, ..self.target.default_spec() };
         let spec = login(&self.target, &spec, user, password).ok_or("the account needs a password")?;
-        accounts(&spec, options, &self.program)
+        self.target.database.accounts(&spec, options, &self.program)
     }
 }
 

@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use unum_proto::schemas::evidence::SESSION_ACTIVITY;
 use unum_sdk::{DiagnosticCode, Error};
 
+use crate::engines::{Conventions, Database};
 use crate::runtime::check::Print;
-use crate::source::grants::{Script, native_client};
-use crate::source::{Kind, Missing};
+use crate::source::Missing;
+use crate::source::grants::Script;
 
 /// Notes the gaps that `script` does not close, and prints `script`. `admin` has already tried to run it.
 pub(super) fn advise(
     script: &Script,
     gaps: &[Missing],
-    kind: Kind,
+    database: &dyn Database,
     admin: Option<&str>,
     (note, print): (Print, Print),
 ) -> Result<(), Error> {
@@ -32,9 +33,9 @@ pub(super) fn advise(
         note(format!("warning: {}: {why}; {remedy}", tables.join(", ")).trim_end_matches("; "))?;
     }
     script.notes.iter().try_for_each(|text| note(&format!("warning: {text}")))?;
-    if let Some(client) = native_client(kind).filter(|_| !script.statements.is_empty()) {
-        // A grant on a MySQL replica can stop replication. Redis does not replicate its ACL.
-        let place = if kind == Kind::Redis { "" } else { " on the primary" };
+    if !script.statements.is_empty() {
+        let Conventions { client, replicates_grants, .. } = database.conventions();
+        let place = if *replicates_grants { " on the primary" } else { "" };
         if admin.is_some() && script.statements.iter().any(|statement| statement.needs_consent) {
             note(
                 "warning: --admin leaves access to closed databases and schemas to you, because the account could \
@@ -53,5 +54,5 @@ pub(super) fn advise(
             ),
         })?;
     }
-    script.lines().iter().try_for_each(|line| print(line))
+    database.script_lines(script).iter().try_for_each(|line| print(line))
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use unum_host::Program;
-use unum_proto::schemas::evidence::LOG;
+use unum_proto::schemas::evidence::{LOG, PLANS};
 use unum_sdk::{DiagnosticCode, Error};
 
 use super::add::path_value;
@@ -15,11 +15,11 @@ use super::collectors;
 use super::edit::{AgentFile, name};
 use super::source_edit::{Change, changed};
 use super::target::Target;
-use crate::engines::{accounts, remedies};
+use crate::engines::{Database, remedies};
 use crate::runtime::check::{self, Print, SCRIPT_TIMEOUT};
 use crate::runtime::manifest::NodeSpec;
-use crate::source::grants::{Script, native_client};
-use crate::source::{Capability, Kind, Missing, SourceError, within};
+use crate::source::grants::Script;
+use crate::source::{Capability, Missing, SourceError, within};
 
 /// The arguments of `unum database allow`.
 #[derive(Debug, Args)]
@@ -53,16 +53,18 @@ pub struct Terminal {
 }
 
 /// A database source in the agent's file.
-struct Database {
+struct Entry {
     node: NodeSpec,
     /// The source's index in the node.
     number: usize,
+    engine: &'static dyn Database,
 }
 
-impl Database {
+impl Entry {
     fn all_of(node: &NodeSpec) -> impl Iterator<Item = Self> {
-        let databases = node.sources.iter().enumerate().filter(|(_, source)| native_client(source.spec.kind).is_some());
-        databases.map(move |(number, _)| Self { node: node.clone(), number })
+        let sources = node.sources.iter().enumerate();
+        sources
+            .filter_map(|(number, source)| Some(Self { node: node.clone(), number, engine: source.engine.database()? }))
     }
 
     /// The server and account, and the password if it is in the URL.
@@ -72,7 +74,7 @@ impl Database {
 
     /// Adds the node and a remedy to a driver's error.
     async fn failure(&self, why: SourceError) -> Error {
-        let why = remedies::after_probing(&self.node.sources[self.number].spec, why).await;
+        let why = remedies::after_probing(self.engine, &self.node.sources[self.number].spec, why).await;
         Error::Refused(format!("cannot check {}: {why}", name(&self.node)))
     }
 }
@@ -86,18 +88,18 @@ impl AllowArgs {
         self.node.contains("://")
     }
 
-    async fn find(&self, file: &AgentFile) -> Result<Database, Error> {
-        let mut found: Vec<Database> = if self.is_url() {
+    async fn find(&self, file: &AgentFile) -> Result<Entry, Error> {
+        let mut found: Vec<Entry> = if self.is_url() {
             let wanted = own_url(&Target::resolve(&self.node, false).await?);
-            let is_wanted = |found: &Database| found.target().is_ok_and(|(target, _)| own_url(&target) == wanted);
-            file.read()?.nodes.iter().flat_map(Database::all_of).filter(is_wanted).collect()
+            let is_wanted = |found: &Entry| found.target().is_ok_and(|(target, _)| own_url(&target) == wanted);
+            file.read()?.nodes.iter().flat_map(Entry::all_of).filter(is_wanted).collect()
         } else {
             // The discovered members of a TiDB cluster have the cluster's entry.
             let id = self.node.strip_prefix("tidb/").unwrap_or(&self.node);
             let is_cluster = |node: &NodeSpec| node.discover && id.starts_with(&format!("{}-", node.id));
             let cluster = file.read()?.nodes.into_iter().filter(is_cluster).max_by_key(|node| node.id.len());
             let node = file.find(&self.node).or_else(|error| cluster.ok_or(error))?;
-            Database::all_of(&node).collect()
+            Entry::all_of(&node).collect()
         };
         match found.pop() {
             Some(database) if found.is_empty() => Ok(database),
@@ -152,25 +154,27 @@ impl AllowArgs {
     }
 
     /// The tables that the capabilities need.
-    fn tables(&self, kind: Kind) -> Vec<&'static str> {
+    fn tables(&self, engine: &dyn Database) -> Vec<&'static str> {
         let mut tables: Vec<_> = self.capabilities.iter().filter_map(|capability| capability.table()).collect();
-        // PostgreSQL writes plans to its log.
-        tables.extend((kind == Kind::Postgres && self.capabilities.contains(&Capability::Plans)).then_some(LOG.name));
+        tables.extend(
+            (engine.conventions().logs_plans && self.capabilities.contains(&Capability::Plans)).then_some(LOG.name),
+        );
         tables.sort_unstable();
         tables.dedup();
         tables
     }
 
     /// The changes that the entry still needs.
-    fn changes(&self, database: &Database) -> Result<Vec<Change>, Error> {
+    fn changes(&self, database: &Entry) -> Result<Vec<Change>, Error> {
         let source = &database.node.sources[database.number];
-        let (options, tables) = (&source.options, self.tables(source.spec.kind));
+        let (options, tables) = (&source.options, self.tables(database.engine));
         let wants = |capability| self.capabilities.contains(&capability);
-        if wants(Capability::Plans) && source.spec.kind == Kind::Redis {
-            return Err(Error::Refused("Redis has no execution plans; omit plans".into()));
+        if wants(Capability::Plans) && !database.engine.tables().contains(&PLANS.name) {
+            let title = database.engine.conventions().title;
+            return Err(Error::Refused(format!("{title} has no execution plans; omit plans")));
         }
         if wants(Capability::Collectors) {
-            collectors::check_kind(source.spec.kind)?;
+            collectors::check_kind(database.engine)?;
         }
         if (self.error_log.is_some() || self.journal_unit.is_some()) && !tables.contains(&LOG.name) {
             return Err(Error::Refused("--error-log and --journal-unit need the capability logs; add it".into()));
@@ -229,18 +233,17 @@ pub async fn allow(
     for change in &changes {
         note(&format!("{change} for {node} in {}.", file.path().display()))?;
     }
-    let kind = database.node.sources[database.number].spec.kind;
-    let edited = Database { node: file.find(&node)?, number: database.number };
+    let edited = Entry { node: file.find(&node)?, ..database };
     let mut gaps = match gaps(&edited, program).await {
         Ok(gaps) => gaps,
         // The script has the remedy.
         Err(why) if remedies::is_denied(&why) && !script.statements.is_empty() => Vec::new(),
         Err(why) => return Err(edited.failure(why).await),
     };
-    let tables = args.tables(kind);
+    let tables = args.tables(edited.engine);
     // The script and its notes cover the privileges for `SET CONFIG`.
     gaps.retain(|gap| tables.contains(&gap.table) && gap.code != DiagnosticCode::ReadOnlyAccount);
-    advise(&script, &gaps, kind, args.admin.as_deref(), (note, print))?;
+    advise(&script, &gaps, edited.engine, args.admin.as_deref(), (note, print))?;
     if needs_account {
         collectors::allow(file, (&edited.node, edited.number), admin.as_ref(), note).await?;
     }
@@ -251,13 +254,13 @@ pub async fn allow(
 /// granted, and the administrator if one was needed.
 async fn grant<'a>(
     args: &AllowArgs,
-    (database, needs_account): (&Database, bool),
+    (database, needs_account): (&Entry, bool),
     program: &Program,
     root_process: Option<&'a UnixStream>,
     terminal: &Terminal,
 ) -> Result<(Script, bool, Option<Admin<'a>>), Error> {
     let source = &database.node.sources[database.number];
-    let account = accounts(&source.spec, &source.options, program).map_err(Error::Refused)?;
+    let account = database.engine.accounts(&source.spec, &source.options, program).map_err(Error::Refused)?;
     let missing = async || match within(SCRIPT_TIMEOUT, account.missing(&args.capabilities)).await {
         Ok(script) => Ok(script),
         Err(why) => Err(database.failure(why).await),
@@ -296,7 +299,7 @@ async fn grant<'a>(
 }
 
 /// Reads the database once, and returns its missing and its unavailable data.
-async fn gaps(database: &Database, program: &Program) -> Result<Vec<Missing>, SourceError> {
+async fn gaps(database: &Entry, program: &Program) -> Result<Vec<Missing>, SourceError> {
     let sources = database.node.numbered(Some(program))?;
     let source = sources.get(database.number).ok_or("the file has changed; try again")?;
     let mut gaps = check::read(source).await?.missing;

@@ -8,10 +8,11 @@ use super::administrator::{Access, Admin, Request, variable};
 use super::edit::{AgentFile, name};
 use super::source_edit::{Change, changed};
 use super::target::{Target, sanitize};
-use crate::readers::collector::{self, Account};
+use crate::engines::Database;
+use crate::readers::collector::Account;
 use crate::runtime::check::Print;
 use crate::runtime::manifest::NodeSpec;
-use crate::source::{Kind, Secret};
+use crate::source::Secret;
 
 const PASSWORD_VARIABLE: &str = "UNUM_COLLECTOR_PASSWORD";
 
@@ -20,18 +21,18 @@ pub(super) fn user_of(target: &Target) -> String {
     format!("{}_collector", target.user)
 }
 
-pub(super) fn check_kind(kind: Kind) -> Result<(), Error> {
-    match kind {
-        Kind::Mysql | Kind::Postgres => Ok(()),
-        kind => Err(Error::Refused(format!("a {kind} source cannot run collectors; omit that option"))),
-    }
+/// Returns which grants would let collectors read too much, or fails if the database runs none.
+pub(super) fn check_kind(database: &dyn Database) -> Result<&'static str, Error> {
+    let unsupported =
+        || Error::Refused(format!("a {} source cannot run collectors; omit that option", database.name()));
+    database.conventions().collector_caution.ok_or_else(unsupported)
 }
 
 /// Whether the source with this index has a working account.
 pub(super) async fn is_ready(node: &NodeSpec, number: usize) -> bool {
     let source = &node.sources[number];
     let Some(account) = &source.options.collector else { return false };
-    collector::probe(&source.spec, account).await.is_ok()
+    source.engine.probe_collectors(&source.spec, account).await.is_ok()
 }
 
 /// Sets the key `collector` of the source with this index, or repairs the account that an earlier call has set.
@@ -48,7 +49,7 @@ pub(super) async fn allow(
     let path = file.directory().join(&file_name);
     let failed = |why: String| Error::Refused(format!("cannot allow collectors for {}: {why}", name(node)));
     if let Some(account) = &source.options.collector {
-        let Err(why) = collector::probe(&source.spec, account).await else { return Ok(()) };
+        let Err(why) = source.engine.probe_collectors(&source.spec, account).await else { return Ok(()) };
         let is_saved = matches!(&account.password, Some(Secret::File(own)) if own.ends_with(&file_name));
         if account.user != user || !is_saved || why.code != DiagnosticCode::AuthenticationFailed {
             return Err(failed(why.message));
@@ -76,15 +77,12 @@ pub(super) async fn allow(
         }
     }
     let account = Account { user: user.clone(), password: Some(Secret::File(path)) };
-    if let Err(why) = collector::probe(&source.spec, &account).await {
+    if let Err(why) = source.engine.probe_collectors(&source.spec, &account).await {
         let is_login = why.code == DiagnosticCode::AuthenticationFailed;
         return Err(failed(if is_login { format!("{}; {remedy}", why.message) } else { why.message }));
     }
     file.edit(edit)?;
-    let caution = match source.spec.kind {
-        Kind::Postgres => "pg_monitor would reveal other sessions' literals, and the password in primary_conninfo",
-        _ => "PROCESS and performance_schema would reveal other sessions' literals",
-    };
+    let caution = check_kind(target.database)?;
     note(&format!("Collectors now run on {} as {user}. Grant that account what they may read.", name(node)))?;
     note(&format!("Their results are not redacted: {caution}."))
 }

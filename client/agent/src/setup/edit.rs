@@ -48,8 +48,12 @@ fn entries(node: &NodeSpec) -> Vec<Entry> {
         let url = Url::parse(&rest.map_or(text.to_owned(), |(_, rest)| format!("tcp://{rest}")));
         Entry {
             node: name(node),
-            kind: source.kind_name(),
-            address: url.ok().and_then(|url| server(spec.kind, &url)).unwrap_or_else(|| spec.address()),
+            kind: source.engine.name().to_owned(),
+            address: source
+                .engine
+                .database()
+                .zip(url.ok())
+                .map_or_else(|| spec.address(), |(database, url)| server(database, &url)),
             password_file: if let Some(Secret::File(path)) = &spec.password { Some(path.clone()) } else { None },
         }
     });

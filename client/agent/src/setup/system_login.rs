@@ -6,14 +6,9 @@ use unum_host::Program;
 
 use super::administrator::login;
 use super::target::Target;
-use crate::engines::accounts;
 use crate::readers::context::Options;
 use crate::readers::system_user::SystemUser;
-use crate::source::{Kind, SourceError, SourceSpec};
-
-/// Where distributions put their sockets. Any user could create one in `/tmp`.
-const POSTGRES_DIRECTORY: &str = "/run/postgresql";
-const MYSQL_SOCKETS: [&str; 2] = ["/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock"];
+use crate::source::SourceError;
 
 pub(super) struct SystemLogin {
     /// The server, at its socket.
@@ -24,16 +19,11 @@ pub(super) struct SystemLogin {
 impl SystemLogin {
     /// Returns a login that works, if this process is root and the server is on this host.
     pub(super) fn find(target: &Target, name: &str, program: &Program) -> Option<Self> {
-        if !rustix::process::geteuid().is_root() {
+        if !rustix::process::geteuid().is_root() || target.conventions().system_client.is_none() {
             return None;
         }
         let port = target.loopback_port();
-        let sockets: Vec<Target> = match (target.kind, port) {
-            (Kind::Postgres, Some(_)) => target.at_socket(POSTGRES_DIRECTORY).into_iter().collect(),
-            (Kind::Mysql, Some(_)) => MYSQL_SOCKETS.iter().filter_map(|path| target.at_socket(path)).collect(),
-            (Kind::Postgres | Kind::Mysql, None) => vec![target.clone()],
-            _ => Vec::new(),
-        };
+        let sockets = if port.is_some() { target.at_system_sockets() } else { vec![target.clone()] };
         sockets.into_iter().filter_map(Self::at).find(|found| {
             found.check(name, port, program).unwrap_or_else(|why| {
                 tracing::debug!(%why, "the administrator cannot log in by system user");
@@ -44,14 +34,14 @@ impl SystemLogin {
 
     fn at(target: Target) -> Option<Self> {
         let socket = std::fs::metadata(target.socket()?).ok()?;
-        let user = if target.kind == Kind::Postgres { SystemUser::owning(&socket) } else { SystemUser::ROOT };
+        let user = target.database.system_administrator(&socket);
         Some(Self { target, user })
     }
 
     /// Whether the login works, and reaches the server at the loopback `port`, which could also lead to a container.
     fn check(&self, name: &str, port: Option<u16>, program: &Program) -> Result<bool, SourceError> {
-        let spec = login(&self.target, &SourceSpec::new(self.target.kind), name, None).ok_or("no password")?;
-        let admin = accounts(&spec, &Options::default(), program)?;
+        let spec = login(&self.target, &self.target.default_spec(), name, None).ok_or("no password")?;
+        let admin = self.target.database.accounts(&spec, &Options::default(), program)?;
         match port {
             Some(port) => self.user.call(spec.timeout, admin.listens_on_loopback(port)),
             None => self.user.call(spec.timeout, admin.log_in()).map(|()| true),

@@ -6,14 +6,12 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 use unum_sdk::Invalid;
 use url::Url;
 
-use crate::engines::address::{has_inline_password, malformed_query, parameter, port, server, socket_file};
+use crate::engines::address::{has_inline_password, malformed_query, parameter, port, server};
 use crate::engines::detect::{self, Protocol};
-use crate::source::Kind;
+use crate::engines::{self, Conventions, Database};
+use crate::source::SourceSpec;
 
 const DEFAULT_USER: &str = "unum";
-
-/// The user of a Redis connection that names none.
-pub(super) const REDIS_DEFAULT_USER: &str = "default";
 
 const URL_FORMS: &str = "use postgres://USER@HOST:PORT, mysql://USER@HOST:PORT, redis://USER@HOST:PORT or HOST:PORT";
 
@@ -23,7 +21,7 @@ const SOCKET_FORMS: &str =
 /// A database server and the account that monitors it.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
-    pub kind: Kind,
+    pub database: &'static dyn Database,
     pub user: String,
     /// Has no user or password.
     url: Url,
@@ -70,8 +68,9 @@ impl Target {
         let (host, port) = url.host_str().zip(url.port()).ok_or_else(|| invalid_url("it has no scheme or port"))?;
         let address = format!("{host}:{port}");
         match detect::protocol(&address).await {
-            Ok(Some(Protocol::Database(kind))) => Self::parse(&kind.to_string(), text, creates_account),
-            Ok(Some(Protocol::RefusingRedis(_))) => Self::parse("redis", text, creates_account),
+            Ok(Some(Protocol::Database(found) | Protocol::Refusing(found, _))) => {
+                Self::parse(found.name(), text, creates_account)
+            }
             Ok(Some(Protocol::Other(name))) => Err(Invalid::new(
                 format!("{address} serves {name}, and does not respond like PostgreSQL, MySQL or Redis"),
                 "check the port, which is usually 5432, 3306 or 6379",
@@ -104,26 +103,29 @@ impl Target {
         let login = if user.is_empty() { String::new() } else { format!("{user}@") };
         let mut target = Self::parse(scheme, &format!("{login}{host}{path}?{}", others.join("&")), false)?;
         // Unlike `unum database add`, the driver defaults to the database that has the user's name.
-        if target.kind == Kind::Postgres && path.len() <= 1 {
+        if target.conventions().database.is_some() && path.len() <= 1 {
             target.url.set_path(&format!("/{}", target.user));
         }
         Ok((target, password.map(|text| percent_decode_str(text).decode_utf8_lossy().into_owned())))
     }
 
     fn parse(scheme: &str, rest: &str, creates_account: bool) -> Result<Self, Invalid> {
-        let (kind, scheme) = match scheme.to_lowercase().trim_start_matches("jdbc:") {
-            "postgres" | "postgresql" => (Kind::Postgres, "postgres"),
-            "mysql" | "mariadb" | "tidb" => (Kind::Mysql, "mysql"),
-            "redis" | "valkey" => (Kind::Redis, "redis"),
-            "rediss" | "valkeys" => (Kind::Redis, "rediss"),
-            "redis+unix" => (Kind::Redis, "redis+unix"),
-            // The text before :// is omitted, because it can be a command with a password.
-            _ => return Err(Invalid::new("unsupported database", URL_FORMS)),
+        let written = scheme.to_lowercase();
+        let accepts = |database: &'static dyn Database| {
+            let mut schemes = database.conventions().schemes.iter();
+            schemes
+                .find(|(accepted, _)| *accepted == written.trim_start_matches("jdbc:"))
+                .map(|(_, own)| (database, *own))
         };
+        // The text before :// is omitted, because it can be a command with a password.
+        let unsupported = || Invalid::new("unsupported database", URL_FORMS);
+        let (database, scheme) = engines::databases().find_map(accepts).ok_or_else(unsupported)?;
+        let (conventions, is_socket) = (database.conventions(), scheme.ends_with("+unix"));
         // libpq allows a user without a host, which `Url` does not.
         let (user, rest) = rest.rsplit_once('@').filter(|(user, _)| !user.contains(['/', '?'])).unwrap_or(("", rest));
         // In redis-cli's PASSWORD@HOST, a slash would turn the start of the password into the host.
-        if matches!(scheme, "redis" | "rediss") && rest.split("user=").next().is_some_and(|start| start.contains('@')) {
+        let may_have_password = conventions.anonymous_user.is_some() && !is_socket;
+        if may_have_password && rest.split("user=").next().is_some_and(|start| start.contains('@')) {
             return Err(inline_password());
         }
         if rest.split(['/', '?']).next().is_some_and(|hosts| hosts.contains(',')) {
@@ -140,7 +142,7 @@ impl Target {
         if url.fragment().is_some() {
             return Err(invalid_url("it cannot contain #"));
         }
-        if !(url.has_host() || scheme == "redis+unix" || parameter(&url, &["host"]).is_some()) {
+        if !(url.has_host() || is_socket || parameter(&url, &["host"]).is_some()) {
             return Err(Invalid::new(
                 "invalid database URL: it needs a host",
                 format!("add HOST:PORT, or {SOCKET_FORMS}"),
@@ -149,8 +151,7 @@ impl Target {
         let user = match parameter(&url, &["user"]) {
             Some(user) => user,
             None if !user.is_empty() => percent_decode_str(user).decode_utf8_lossy().into_owned(),
-            None if kind == Kind::Redis && !creates_account => REDIS_DEFAULT_USER.to_owned(),
-            None => DEFAULT_USER.to_owned(),
+            None => conventions.anonymous_user.filter(|_| !creates_account).unwrap_or(DEFAULT_USER).to_owned(),
         };
         if user.contains(char::is_control) {
             let remedy = "remove it from the file or variable that supplies the name";
@@ -159,15 +160,29 @@ impl Target {
         let pairs = url.query().into_iter().flat_map(|query| query.split('&'));
         let query = pairs.filter(|pair| !pair.starts_with("user=")).collect::<Vec<_>>().join("&");
         url.set_query(Some(query.as_str()).filter(|query| !query.is_empty()));
-        if kind == Kind::Postgres && url.path().len() <= 1 {
-            url.set_path("/postgres");
+        if let Some(name) = conventions.database.filter(|_| url.path().len() <= 1) {
+            url.set_path(&format!("/{name}"));
         }
-        Ok(Self { kind, user, url })
+        Ok(Self { database, user, url })
+    }
+
+    pub(super) fn conventions(&self) -> &'static Conventions {
+        self.database.conventions()
+    }
+
+    /// A source of this kind with default settings.
+    pub(super) fn default_spec(&self) -> SourceSpec {
+        SourceSpec::new(self.database.kind())
+    }
+
+    /// Whether a connection that names no user gets this one.
+    pub(super) fn is_anonymous(&self, user: &str) -> bool {
+        self.conventions().anonymous_user == Some(user)
     }
 
     /// Whether the user name may be a password, as redis-cli reads `redis://PASSWORD@HOST`.
     pub(super) fn user_may_be_password(&self) -> bool {
-        self.kind == Kind::Redis && ![DEFAULT_USER, REDIS_DEFAULT_USER].contains(&self.user.as_str())
+        self.conventions().anonymous_user.is_some() && self.user != DEFAULT_USER && !self.is_anonymous(&self.user)
     }
 
     /// The account's name for messages and prompts that precede a successful login.
@@ -178,10 +193,10 @@ impl Target {
     /// The URL for logging in as `user`. If it includes a password, it must not be saved or logged.
     pub(super) fn url(&self, user: &str, password: Option<&str>) -> String {
         let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string().replace("%5F", "_");
-        let user = if self.kind == Kind::Redis && user == REDIS_DEFAULT_USER { String::new() } else { encode(user) };
+        let user = if self.is_anonymous(user) { String::new() } else { encode(user) };
         let password = password.map(encode);
         if !self.url.has_host() {
-            let key = if self.kind == Kind::Redis { "pass" } else { "password" };
+            let key = self.conventions().password_parameter;
             let login =
                 [(!user.is_empty()).then(|| format!("user={user}")), password.map(|text| format!("{key}={text}"))];
             return login.into_iter().flatten().fold(self.url.to_string(), |url, pair| {
@@ -204,40 +219,31 @@ impl Target {
     }
 
     pub(super) fn server(&self) -> String {
-        server(self.kind, &self.url).unwrap_or_default()
+        server(self.database, &self.url)
     }
 
     /// The port, if the URL names this host's IPv4 loopback address.
     pub(super) fn loopback_port(&self) -> Option<u16> {
-        let port = port(self.kind, &self.url).filter(|_| parameter(&self.url, &["hostaddr"]).is_none())?;
-        (self.server() == format!("127.0.0.1:{port}")).then_some(port)
+        let port = port(self.database, &self.url);
+        (parameter(&self.url, &["hostaddr"]).is_none() && self.server() == format!("127.0.0.1:{port}")).then_some(port)
     }
 
     /// The path of the Unix socket that the URL selects.
     pub(super) fn socket(&self) -> Option<String> {
-        if self.kind != Kind::Postgres {
-            return socket_file(self.kind, &self.url);
-        }
-        let directory = parameter(&self.url, &["host"]).filter(|host| host.starts_with('/') && !self.url.has_host())?;
-        Some(format!("{directory}/.s.PGSQL.{}", port(self.kind, &self.url)?))
+        self.database.socket(&self.url)
     }
 
-    /// The same database and account at a MySQL socket, or in PostgreSQL's directory of sockets.
-    pub(super) fn at_socket(&self, path: &str) -> Option<Self> {
-        let text = match self.kind {
-            Kind::Postgres => {
-                format!("postgres://{}?host={path}&port={}", self.url.path(), port(self.kind, &self.url)?)
-            }
-            _ => format!("mysql://localhost?socket={path}"),
-        };
-        Some(Self { url: Url::parse(&text).ok()?, ..self.clone() })
+    /// The same database and account at the sockets of a distribution's server.
+    pub(super) fn at_system_sockets(&self) -> Vec<Self> {
+        let urls = self.database.system_sockets(&self.url).into_iter().filter_map(|text| Url::parse(&text).ok());
+        urls.map(|url| Self { url, ..self.clone() }).collect()
     }
 
     /// Distinguishes the servers of one host: the port, or the name of a socket file.
     pub(super) fn instance(&self) -> String {
-        match socket_file(self.kind, &self.url) {
+        match self.database.socket_file(&self.url) {
             Some(path) => sanitize(&Path::new(&path).file_stem().unwrap_or_default().to_string_lossy()),
-            None => port(self.kind, &self.url).unwrap_or_default().to_string(),
+            None => port(self.database, &self.url).to_string(),
         }
     }
 
@@ -259,7 +265,7 @@ pub fn check_url(input: &[u8]) {
     let Ok(target) = Target::parse(scheme, rest, false) else { return };
     let saved = target.url(&target.user, None);
     assert!(!Url::parse(&saved).is_ok_and(|url| url.password().is_some()), "{saved}");
-    assert!(target.short_host().is_ascii() && server(target.kind, &target.url).is_some(), "{target:?}");
+    assert!(target.short_host().is_ascii(), "{target:?}");
 }
 
 /// Seeds for [`check_url`].
@@ -340,7 +346,7 @@ mod tests {
             assert_eq!(Target::resolve(text, true).await.unwrap().loopback_port(), port, "{text}");
         }
         let target = Target::resolve("postgres://localhost:5433/app?sslmode=require", true).await.unwrap();
-        let local = target.at_socket("/run/postgresql").unwrap();
+        let local = target.at_system_sockets().remove(0);
         assert_eq!(local.url("postgres", None), "postgres:///app?host=/run/postgresql&port=5433&user=postgres");
         assert_eq!((target.socket(), local.socket().as_deref()), (None, Some("/run/postgresql/.s.PGSQL.5433")));
     }

@@ -21,12 +21,18 @@ pub(crate) enum Cause {
     Timeout,
     /// A database driver failed without a code from the server, as for a network or TLS error.
     Driver,
-    /// A MySQL error number.
-    Mysql(u16),
-    /// An SQLSTATE.
-    Postgres(String),
-    /// The first word of a Redis error.
-    Redis(String),
+    /// The server answered with an error. `code` is in the engine's own notation.
+    Server { code: String, refusal: Refusal },
+}
+
+/// What a server's error code means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Refusal {
+    Login,
+    Privilege,
+    /// The agent's account has reached a limit that does not affect other clients.
+    AccountLimit,
+    Other,
 }
 
 /// Rejected logins without a code of their own. Drivers report some, PgBouncer has one code for all errors, and
@@ -38,8 +44,8 @@ impl SourceError {
         Self { cause, text: text.into() }
     }
 
-    pub(crate) fn is_mysql(&self, numbers: &[u16]) -> bool {
-        matches!(&self.cause, Cause::Mysql(number) if numbers.contains(number))
+    pub(crate) fn refusal(&self) -> Option<Refusal> {
+        if let Cause::Server { refusal, .. } = self.cause { Some(refusal) } else { None }
     }
 
     pub(crate) fn code(&self) -> DiagnosticCode {
@@ -47,11 +53,8 @@ impl SourceError {
         match &self.cause {
             Cause::Own => DiagnosticCode::Failed,
             Cause::Timeout => DiagnosticCode::Timeout,
-            Cause::Mysql(1045 | 1698) => DiagnosticCode::AuthenticationFailed,
-            Cause::Mysql(1142 | 1143 | 1227 | 1370 | 8121) => DiagnosticCode::PermissionDenied,
-            Cause::Postgres(state) if state == "28P01" => DiagnosticCode::AuthenticationFailed,
-            Cause::Postgres(state) if state == "42501" => DiagnosticCode::PermissionDenied,
-            Cause::Redis(word) if word == "NOPERM" => DiagnosticCode::PermissionDenied,
+            Cause::Server { refusal: Refusal::Login, .. } => DiagnosticCode::AuthenticationFailed,
+            Cause::Server { refusal: Refusal::Privilege, .. } => DiagnosticCode::PermissionDenied,
             _ if REJECTED_LOGIN.iter().any(|phrase| message.contains(phrase))
                 || (message.starts_with("role ") && message.contains(" does not exist")) =>
             {
@@ -100,13 +103,12 @@ mod tests {
 
     #[test]
     fn server_codes_classify_errors_in_any_language() {
-        for (cause, code) in [
-            (Cause::Mysql(1045), DiagnosticCode::AuthenticationFailed),
-            (Cause::Mysql(1227), DiagnosticCode::PermissionDenied),
-            (Cause::Postgres("28P01".into()), DiagnosticCode::AuthenticationFailed),
-            (Cause::Postgres("42501".into()), DiagnosticCode::PermissionDenied),
-            (Cause::Postgres("53300".into()), DiagnosticCode::Failed),
+        for (refusal, code) in [
+            (Refusal::Login, DiagnosticCode::AuthenticationFailed),
+            (Refusal::Privilege, DiagnosticCode::PermissionDenied),
+            (Refusal::Other, DiagnosticCode::Failed),
         ] {
+            let cause = Cause::Server { code: String::new(), refusal };
             assert_eq!(SourceError::new(cause, "Zugriff verweigert").code(), code);
         }
         assert_eq!(SourceError::from("the command wrote: authentication failed").code(), DiagnosticCode::Failed);

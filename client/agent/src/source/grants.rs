@@ -3,15 +3,7 @@
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::{Capability, Kind, SourceError};
-use crate::engines::postgres;
-
-/// Starts a MariaDB statement that contains semicolons.
-pub(crate) const COMPOUND: &str = "BEGIN NOT ATOMIC";
-
-/// The note of a script for a PostgreSQL server that has `pg_stat_statements`, but does not load it.
-pub(crate) const PRELOAD_NOTE: &str =
-    "for statement statistics, add pg_stat_statements to shared_preload_libraries, and restart the server";
+use super::{Capability, SourceError};
 
 /// What [`Accounts::configure`] did, in sentences for the user.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -23,7 +15,7 @@ pub(crate) struct Configured {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Statement {
-    /// The PostgreSQL database in which the statement must run. `None` if any will do.
+    /// The database in which the statement must run. `None` if any will do.
     pub database: Option<String>,
     pub text: String,
     /// Whether it opens more than monitoring needs, so that it is only printed, and never run by `--admin`.
@@ -47,27 +39,6 @@ impl Script {
     /// Whether `--admin` would run a statement.
     pub(crate) fn has_work_for_admin(&self) -> bool {
         self.statements.iter().any(|statement| !statement.needs_consent)
-    }
-
-    pub(crate) fn omit_preload_note(&mut self) {
-        self.notes.retain(|note| note != PRELOAD_NOTE);
-    }
-
-    /// The input for `psql`, `mysql` or `redis-cli`.
-    pub(crate) fn lines(&self) -> Vec<String> {
-        let (mut lines, mut current) = (Vec::new(), None);
-        for Statement { database, text, .. } in &self.statements {
-            if let Some(database) = database
-                && current.replace(database) != Some(database)
-            {
-                lines.push(postgres::connect_command(database));
-            }
-            match text.starts_with(COMPOUND) {
-                true => lines.extend(["DELIMITER //".into(), format!("{text} //"), "DELIMITER ;".into()]),
-                false => lines.push(text.clone()),
-            }
-        }
-        lines
     }
 }
 
@@ -103,16 +74,6 @@ pub(crate) trait Accounts: Send + Sync {
     /// How to keep a changed account across a restart, if the server does not store it.
     async fn how_to_persist(&self, _user: &str) -> Option<String> {
         None
-    }
-}
-
-/// The program that runs the scripts of a kind of source, if it has accounts.
-pub(crate) fn native_client(kind: Kind) -> Option<&'static str> {
-    match kind {
-        Kind::Mysql => Some("mysql"),
-        Kind::Postgres => Some("psql"),
-        Kind::Redis => Some("redis-cli"),
-        _ => None,
     }
 }
 

@@ -28,8 +28,8 @@ use unum_sdk::config::{ConfigEntry, ConfigRequest, ConfigUpdate, SettingFacts};
 
 use self::adapter::Target;
 pub(crate) use self::capability::Capability;
-pub(crate) use self::error::Cause;
 pub use self::error::SourceError;
+pub(crate) use self::error::{Cause, Refusal};
 pub use self::spec::{Kind, Secret, SourceSpec, Tls, duration};
 pub(crate) use self::time::{now_us, within};
 
@@ -116,6 +116,11 @@ impl Reading {
     pub(crate) fn has(&self, table: &str) -> bool {
         self.tables.iter().any(|read| read.schema.name.as_str() == table)
             || (table == "config" && self.config.is_some())
+    }
+
+    /// Whether the table was read completely, and is empty.
+    pub(crate) fn has_no_rows(&self, name: &str) -> bool {
+        !self.lacks(name) && self.tables.iter().any(|table| table.schema.name.as_str() == name && table.rows.is_empty())
     }
 
     /// Whether the table is reported as missing or incomplete.

@@ -10,7 +10,7 @@ use super::scalar::{Repeated, Scalar, Scalars, Style, joined, line_end, line_num
 
 /// The tokenization rules to follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum Syntax {
     /// The quoting rules of Redis's `sdssplitargs`.
     Redis,
     /// The quoting rules of OpenSSH's `argv_split`.
@@ -61,7 +61,7 @@ struct Word {
     is_quoted: bool,
 }
 
-pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
+pub(super) fn parse(text: &str, syntax: Syntax) -> Result<Scalars, String> {
     let mut found = Repeated::default();
     // In OpenSSH, a `Match` line scopes the settings that follow it.
     let mut section = String::new();
@@ -75,7 +75,7 @@ pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
             continue;
         }
         if let Some(comment) = content.strip_prefix('#') {
-            if let Some((name, value)) = (kind == Kind::Ssh).then(|| template(comment)).flatten() {
+            if let Some((name, value)) = (syntax == Syntax::Ssh).then(|| template(comment)).flatten() {
                 let line_of = (format!("{end}{name} "), String::new());
                 let key = joined(&section, name);
                 let key = names.entry(key.to_lowercase()).or_insert(key).clone();
@@ -86,12 +86,12 @@ pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
             }
             continue;
         }
-        let words = split(line, kind).ok_or_else(|| wrong("has an unclosed quote"))?;
+        let words = split(line, syntax).ok_or_else(|| wrong("has an unclosed quote"))?;
         let Some((name, values)) = words.split_first() else { continue };
         let (Some(first), Some(last)) = (values.first(), values.last()) else { return Err(wrong("has no value")) };
         let range = first.at.start..last.at.end;
         let raw = &line[range.clone()];
-        if kind == Kind::Ssh && name.text.eq_ignore_ascii_case("match") {
+        if syntax == Syntax::Ssh && name.text.eq_ignore_ascii_case("match") {
             section = part(&format!("Match {raw}"));
             let same = sections.iter().filter(|other| **other == section).count();
             sections.push(section.clone());
@@ -101,10 +101,10 @@ pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
             continue;
         }
         let lower = name.text.to_lowercase();
-        let is_rest = kind == Kind::Ssh && REST.contains(&lower.as_str());
-        let takes_one = match kind {
-            Kind::Redis => !SEVERAL.contains(&lower.as_str()),
-            Kind::Ssh => SINGLE.contains(&lower.as_str()),
+        let is_rest = syntax == Syntax::Ssh && REST.contains(&lower.as_str());
+        let takes_one = match syntax {
+            Syntax::Redis => !SEVERAL.contains(&lower.as_str()),
+            Syntax::Ssh => SINGLE.contains(&lower.as_str()),
         };
         let (range, value, style) = match values {
             _ if is_rest => {
@@ -115,7 +115,7 @@ pub(super) fn parse(text: &str, kind: Kind) -> Result<Scalars, String> {
             _ => (range, raw.to_owned(), Style::Words),
         };
         // Names are case-insensitive. Use the first spelling for all occurrences.
-        let key = joined(&section, &if kind == Kind::Redis { lower } else { name.text.clone() });
+        let key = joined(&section, &if syntax == Syntax::Redis { lower } else { name.text.clone() });
         let key = names.entry(key.to_lowercase()).or_insert(key).clone();
         found.add(key, Scalar::new(value, ConfigType::Text, at + range.start..at + range.end, style));
     }
@@ -136,7 +136,7 @@ pub(crate) fn redis_name(name: &str) -> String {
 /// The words of each directive in a `redis.conf`, in order. `None` if the server would reject a line.
 pub(crate) fn redis_directives(text: &str) -> Option<Vec<Vec<String>>> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.map(|line| Some(split(line, Kind::Redis)?.into_iter().map(|word| word.text).collect())).collect()
+    lines.map(|line| Some(split(line, Syntax::Redis)?.into_iter().map(|word| word.text).collect())).collect()
 }
 
 /// Recognizes a commented-out setting such as `#Port 22`, as opposed to prose.
@@ -148,23 +148,23 @@ fn template(comment: &str) -> Option<(&str, &str)> {
 }
 
 /// Splits a line into words. Returns `None` if a quote is unterminated.
-fn split(line: &str, kind: Kind) -> Option<Vec<Word>> {
+fn split(line: &str, syntax: Syntax) -> Option<Vec<Word>> {
     let mut words = Vec::new();
     let mut rest = line.char_indices().peekable();
     loop {
         while rest.next_if(|(_, c)| c.is_ascii_whitespace()).is_some() {}
         // OpenSSH accepts one `=` between a name and its value.
-        if kind == Kind::Ssh && words.len() == 1 && rest.next_if(|(_, c)| *c == '=').is_some() {
+        if syntax == Syntax::Ssh && words.len() == 1 && rest.next_if(|(_, c)| *c == '=').is_some() {
             while rest.next_if(|(_, c)| c.is_ascii_whitespace()).is_some() {}
         }
         let Some(&(start, first)) = rest.peek() else { return Some(words) };
-        if kind == Kind::Ssh && first == '#' {
+        if syntax == Syntax::Ssh && first == '#' {
             return Some(words);
         }
         let (mut text, mut quote, mut is_quoted, mut end) = (String::new(), None, false, line.len());
         while let Some(&(at, c)) = rest.peek() {
             let is_end =
-                quote.is_none() && (c.is_ascii_whitespace() || (kind == Kind::Ssh && words.is_empty() && c == '='));
+                quote.is_none() && (c.is_ascii_whitespace() || (syntax == Syntax::Ssh && words.is_empty() && c == '='));
             if is_end {
                 end = at;
                 break;
@@ -175,11 +175,11 @@ fn split(line: &str, kind: Kind) -> Option<Vec<Word>> {
                 (Some(open), c) if open == c => {
                     quote = None;
                     // Redis requires whitespace after a closing quote.
-                    if kind == Kind::Redis && rest.peek().is_some_and(|(_, next)| !next.is_ascii_whitespace()) {
+                    if syntax == Syntax::Redis && rest.peek().is_some_and(|(_, next)| !next.is_ascii_whitespace()) {
                         return None;
                     }
                 }
-                (_, '\\') => escaped(&mut text, &mut rest, kind, quote),
+                (_, '\\') => escaped(&mut text, &mut rest, syntax, quote),
                 (_, c) => text.push(c),
             }
         }
@@ -194,11 +194,11 @@ fn split(line: &str, kind: Kind) -> Option<Vec<Word>> {
 fn escaped(
     text: &mut String,
     rest: &mut std::iter::Peekable<std::str::CharIndices<'_>>,
-    kind: Kind,
+    syntax: Syntax,
     quote: Option<char>,
 ) {
     let next = rest.peek().map(|(_, c)| *c);
-    if (kind, quote, next) == (Kind::Redis, Some('"'), Some('x')) {
+    if (syntax, quote, next) == (Syntax::Redis, Some('"'), Some('x')) {
         let digits: String = rest.clone().skip(1).take(2).map(|(_, c)| c).collect();
         if let Some(byte) = u8::from_str_radix(&digits, 16).ok().filter(|byte| digits.len() == 2 && byte.is_ascii()) {
             for _ in 0..3 {
@@ -207,16 +207,16 @@ fn escaped(
             return text.push(char::from(byte));
         }
     }
-    let plain = match (kind, quote, next) {
-        (Kind::Redis, Some('"'), Some('n')) => Some('\n'),
-        (Kind::Redis, Some('"'), Some('r')) => Some('\r'),
-        (Kind::Redis, Some('"'), Some('t')) => Some('\t'),
-        (Kind::Redis, Some('"'), Some('b')) => Some('\u{8}'),
-        (Kind::Redis, Some('"'), Some('a')) => Some('\u{7}'),
-        (Kind::Redis, Some('"'), next) => next,
-        (Kind::Redis, Some('\''), Some('\'')) => Some('\''),
-        (Kind::Ssh, _, Some(next @ ('"' | '\'' | '\\'))) => Some(next),
-        (Kind::Ssh, None, Some(' ')) => Some(' '),
+    let plain = match (syntax, quote, next) {
+        (Syntax::Redis, Some('"'), Some('n')) => Some('\n'),
+        (Syntax::Redis, Some('"'), Some('r')) => Some('\r'),
+        (Syntax::Redis, Some('"'), Some('t')) => Some('\t'),
+        (Syntax::Redis, Some('"'), Some('b')) => Some('\u{8}'),
+        (Syntax::Redis, Some('"'), Some('a')) => Some('\u{7}'),
+        (Syntax::Redis, Some('"'), next) => next,
+        (Syntax::Redis, Some('\''), Some('\'')) => Some('\''),
+        (Syntax::Ssh, _, Some(next @ ('"' | '\'' | '\\'))) => Some(next),
+        (Syntax::Ssh, None, Some(' ')) => Some(' '),
         _ => None,
     };
     match plain {
@@ -228,13 +228,13 @@ fn escaped(
     }
 }
 
-pub(super) fn write(value: &str, style: Style, kind: Kind) -> Result<String, String> {
+pub(super) fn write(value: &str, style: Style, syntax: Syntax) -> Result<String, String> {
     let refused = || format!("{value:?} cannot be written to this line; edit the file manually");
     if value.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t')) {
         return Err(refused());
     }
     if style == Style::Words {
-        let words = split(value, kind).filter(|words| !words.is_empty()).ok_or_else(refused)?;
+        let words = split(value, syntax).filter(|words| !words.is_empty()).ok_or_else(refused)?;
         let is_whole = words.last().is_some_and(|last| last.at.end == value.len()) && value.trim() == value;
         return if is_whole && !value.contains(['\n', '\r']) { Ok(value.to_owned()) } else { Err(refused()) };
     }
@@ -244,12 +244,12 @@ pub(super) fn write(value: &str, style: Style, kind: Kind) -> Result<String, Str
     }
     let mut written = String::from('"');
     for c in value.chars() {
-        match (kind, c) {
+        match (syntax, c) {
             (_, '"' | '\\') => written.extend(['\\', c]),
-            (Kind::Redis, '\n') => written.push_str("\\n"),
-            (Kind::Redis, '\r') => written.push_str("\\r"),
-            (Kind::Redis, '\t') => written.push_str("\\t"),
-            (Kind::Ssh, '\n' | '\r') => return Err(refused()),
+            (Syntax::Redis, '\n') => written.push_str("\\n"),
+            (Syntax::Redis, '\r') => written.push_str("\\r"),
+            (Syntax::Redis, '\t') => written.push_str("\\t"),
+            (Syntax::Ssh, '\n' | '\r') => return Err(refused()),
             (_, c) => written.push(c),
         }
     }

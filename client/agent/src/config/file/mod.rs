@@ -27,7 +27,7 @@ use unum_sdk::config::ConfigEntry;
 
 #[allow(deprecated)]
 pub use self::deprecated::Former;
-use self::directives::Kind;
+use self::directives::Syntax;
 pub(crate) use self::directives::{redis_directives, redis_name};
 use self::encoding::Encoded;
 use self::scalar::{Scalar, Scalars};
@@ -136,8 +136,8 @@ impl Format {
             Self::MySql => mysql::parse(text),
             Self::PostgreSql => postgresql::parse(text),
             Self::Systemd => systemd::parse(text),
-            Self::Redis => directives::parse(text, Kind::Redis),
-            Self::Ssh => directives::parse(text, Kind::Ssh),
+            Self::Redis => directives::parse(text, Syntax::Redis),
+            Self::Ssh => directives::parse(text, Syntax::Ssh),
             Self::Nginx => nginx::parse(text),
         }
     }
@@ -151,8 +151,8 @@ impl Format {
             Self::MySql => mysql::write(value, scalar.style, raw),
             Self::PostgreSql => postgresql::write(value, scalar.style),
             Self::Systemd => systemd::write(value),
-            Self::Redis => directives::write(value, scalar.style, Kind::Redis),
-            Self::Ssh => directives::write(value, scalar.style, Kind::Ssh),
+            Self::Redis => directives::write(value, scalar.style, Syntax::Redis),
+            Self::Ssh => directives::write(value, scalar.style, Syntax::Ssh),
             Self::Nginx => nginx::write(value, scalar.style),
         }
     }

@@ -46,7 +46,7 @@ const READING_PRIVILEGES: [&str; 11] = [
     "SLAVE MONITOR",
 ];
 
-pub(crate) async fn run(
+pub(super) async fn run(
     spec: &SourceSpec,
     account: &Account,
     collector: &Collector,

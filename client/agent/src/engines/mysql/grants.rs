@@ -12,8 +12,11 @@ use super::provider::Provider;
 use super::sequences::sequences;
 use super::session::{Server, Session, identifier, is_forbidden, is_refusal, literal, one, rows};
 use crate::readers::context::Options;
-use crate::source::grants::{Accounts, COMPOUND, Configured, Script, Statement};
+use crate::source::grants::{Accounts, Configured, Script, Statement};
 use crate::source::{Capability, SourceError, SourceSpec};
+
+/// Starts a MariaDB statement that contains semicolons.
+pub(super) const COMPOUND: &str = "BEGIN NOT ATOMIC";
 
 /// MariaDB rejects a hashed password with this code if it has to validate passwords.
 const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
@@ -31,7 +34,7 @@ const LOOPBACK_HOST: &str = "SELECT IF(@@skip_name_resolve, '127.0.0.1', 'localh
 const APPLICATION_DATABASES: &str = "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA \
     WHERE SCHEMA_NAME NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys') ORDER BY 1";
 
-pub(in crate::engines) struct MysqlAccounts {
+pub(super) struct MysqlAccounts {
     pub spec: SourceSpec,
     pub options: Options,
 }

@@ -14,7 +14,7 @@ use super::flavor::Flavor;
 use super::provider::Provider;
 use super::session::{account, error_text, installation, integer, is_forbidden, rows, uptime};
 use super::{Mysql, defaults};
-use crate::readers::kill::{BY_HAND, Database, Found, Handle, ended, uptime_at_least};
+use crate::readers::kill::{BY_HAND, Found, Handle, Sessions, ended, uptime_at_least};
 use crate::readers::rows::{Named, text};
 
 const ER_NO_SUCH_THREAD: u16 = 1094;
@@ -48,7 +48,7 @@ impl Mysql {
 }
 
 #[async_trait]
-impl Database for Mysql {
+impl Sessions for Mysql {
     async fn find(&self, id: u64) -> Result<Option<Found>, String> {
         let Some((mut conn, mut row)) = self.look_up(id).await? else { return Ok(None) };
         let version = text(&row, "version").unwrap_or_default();

@@ -11,12 +11,13 @@
 //! A missing privilege is reported with the grant that fixes it.
 
 mod catalog;
-pub(crate) mod collector;
+mod collector;
 mod connection;
 pub(super) mod deadlocks;
 mod defaults;
 mod definitions;
-pub(crate) mod error_log;
+mod engine;
+pub(super) mod error_log;
 mod errors;
 mod flavor;
 mod gaps;
@@ -25,6 +26,7 @@ mod identity;
 mod kill;
 mod locks;
 mod memory;
+mod message_files;
 mod option_file;
 mod plans;
 mod poll;
@@ -33,6 +35,7 @@ mod process_list;
 mod provider;
 mod refusals;
 mod relay;
+mod remedies;
 mod replication;
 mod sequences;
 mod session;
@@ -56,8 +59,10 @@ use unum_host::Program;
 use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use self::connection::{connect, retry_tls};
-pub(super) use self::grants::MysqlAccounts;
+pub(super) use self::engine::MysqlEngine;
 use self::poll::Collectors;
+#[cfg(test)]
+pub(super) use self::remedies::server_error;
 use self::session::{Session, is_refusal};
 use crate::readers::budget::timed;
 use crate::readers::context::Context;
@@ -68,14 +73,14 @@ use crate::transaction::apply_once;
 
 /// A source that reads MySQL, MariaDB or TiDB over the MySQL protocol.
 #[derive(Debug)]
-pub(crate) struct Mysql {
+struct Mysql {
     spec: SourceSpec,
     /// Locked during a poll or a sample. There is no session before the first poll and after a failure.
     state: Mutex<(Option<Session>, Collectors)>,
 }
 
 impl Mysql {
-    pub(crate) fn new(spec: &SourceSpec, program: &Program, context: Context) -> Result<Self, String> {
+    fn new(spec: &SourceSpec, program: &Program, context: Context) -> Result<Self, String> {
         url::parse(spec)?;
         context.follow_configured(&error_log::FORMAT);
         Ok(Self { spec: spec.clone(), state: Mutex::new((None, Collectors::new(spec, program, context))) })

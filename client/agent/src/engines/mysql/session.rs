@@ -12,6 +12,7 @@ use super::defaults;
 use super::flavor::Flavor;
 use super::provider::Provider;
 use super::refusals::Refusals;
+use super::remedies::server_error;
 use crate::readers::budget::timed;
 use crate::readers::rows as cells;
 use crate::readers::rows::Named;
@@ -200,9 +201,10 @@ pub(super) fn error_text(error: &mysql_async::Error) -> String {
 
 impl From<mysql_async::Error> for SourceError {
     fn from(error: mysql_async::Error) -> Self {
-        let cause =
-            if let mysql_async::Error::Server(error) = &error { Cause::Mysql(error.code) } else { Cause::Driver };
-        Self::new(cause, error_text(&error))
+        match &error {
+            mysql_async::Error::Server(refusal) => server_error(refusal.code, error_text(&error)),
+            _ => Self::new(Cause::Driver, error_text(&error)),
+        }
     }
 }
 

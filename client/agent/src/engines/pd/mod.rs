@@ -11,19 +11,22 @@ use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 use tokio::sync::Mutex;
+use unum_host::Program;
 use unum_proto::model::config::{parse_duration, parse_size};
 use unum_proto::model::{ConfigOutcome, NodeKey, TableSnapshot, Value};
 use unum_proto::schemas;
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
+use super::Engine;
 use super::pprof::Heap;
-use super::unified_log::ServerLog;
+use super::unified_log::{self, ServerLog};
 use crate::readers::context::Context;
 use crate::readers::http::Http;
+use crate::readers::logs::Logging;
 use crate::readers::metrics::{Filter, Page};
 use crate::readers::rows::{Rows, of_json};
 use crate::readers::settings;
-use crate::source::{Cluster, Missing, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
+use crate::source::{Cluster, Kind, Missing, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
 
 /// The default metric allowlist.
 const USUAL: &[&str] = &[
@@ -46,9 +49,38 @@ const OWN_KEYS: [&str; 6] =
 /// PD reports region sizes in MiB.
 const MIB: u64 = 1024 * 1024;
 
+#[derive(Debug)]
+pub(super) struct PdEngine;
+
+impl Engine for PdEngine {
+    fn name(&self) -> &'static str {
+        "pd"
+    }
+
+    fn kind(&self) -> Kind {
+        Kind::Pd
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        &["url", "password", "tls", "config_file", "cost_budget", "redact_logs", "allow", "deny"]
+    }
+
+    fn open(&self, spec: &SourceSpec, _program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
+        Ok(Box::new(Pd::new(spec, context)?))
+    }
+
+    fn logging(&self) -> &'static Logging {
+        &unified_log::LOGGING
+    }
+
+    fn has_cluster_tables(&self) -> bool {
+        true
+    }
+}
+
 /// A source that reads one PD member.
 #[derive(Debug)]
-pub(super) struct Pd {
+struct Pd {
     http: Http,
     /// The client for the member's own data. It sends a header without which a follower before 8.5.5 would forward the
     /// requests to the leader.
@@ -100,7 +132,7 @@ struct Status {
 }
 
 impl Pd {
-    pub(super) fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
+    fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
         let own = Http::new(spec)?.with_flag("PD-Allow-follower-handle");
         Ok(Self {
             http: Http::new(spec)?,

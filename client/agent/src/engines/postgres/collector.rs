@@ -30,7 +30,7 @@ const PRIVILEGE: &str = "SELECT privilege FROM (SELECT CASE WHEN rolsuper THEN '
     END AS privilege, rolsuper FROM pg_roles WHERE pg_has_role(session_user, oid, 'MEMBER')) roles \
     WHERE privilege IS NOT NULL ORDER BY rolsuper DESC LIMIT 1";
 
-pub(crate) async fn run(
+pub(super) async fn run(
     spec: &SourceSpec,
     account: &Account,
     collector: &Collector,

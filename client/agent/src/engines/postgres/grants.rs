@@ -10,8 +10,12 @@ use super::quoting::{literal, quoted};
 use super::session::{OpenError, Session};
 use super::settings::preload_statistics;
 use crate::readers::rows::{text, text_ref};
-use crate::source::grants::{Accounts, Configured, PRELOAD_NOTE, Script, Statement, random_bytes};
+use crate::source::grants::{Accounts, Configured, Script, Statement, random_bytes};
 use crate::source::{Capability, SourceError};
+
+/// The note of a script for a PostgreSQL server that has `pg_stat_statements`, but does not load it.
+pub(super) const PRELOAD_NOTE: &str =
+    "for statement statistics, add pg_stat_statements to shared_preload_libraries, and restart the server";
 
 /// PostgreSQL's default.
 const SCRAM_ITERATIONS: u32 = 4096;

@@ -8,7 +8,7 @@ use unum_sdk::kill::KillOutcome;
 
 use super::Postgres;
 use super::session::{Session, error_text};
-use crate::readers::kill::{Database, Found, Handle, ended};
+use crate::readers::kill::{Found, Handle, Sessions, ended};
 use crate::readers::rows::text;
 
 /// A backend's start time as an exact number, whatever the session's date style.
@@ -21,7 +21,7 @@ struct Target {
 }
 
 #[async_trait]
-impl Database for Postgres {
+impl Sessions for Postgres {
     async fn find(&self, pid: u64) -> Result<Option<Found>, String> {
         let session = self.open(None).await.map_err(|error| error.to_string())?;
         let sql = format!(

@@ -8,22 +8,25 @@
 //!   `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`
 
 mod activity;
-pub(crate) mod collector;
+mod collector;
 mod connection;
 mod crashes;
 mod databases;
 mod definitions;
+mod engine;
 mod failures;
 mod gaps;
 mod grants;
 mod kill;
 mod locks;
-pub(crate) mod log;
+pub(super) mod log;
 pub(crate) mod login;
+mod message_files;
 mod parts;
 mod queries;
 mod quoting;
 mod relations;
+mod remedies;
 mod replication;
 mod session;
 mod settings;
@@ -45,11 +48,11 @@ use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use self::crashes::Crashes;
 use self::databases::Databases;
+pub(super) use self::engine::PostgresEngine;
 use self::failures::Failures;
 use self::gaps::Gap;
 use self::log::LogLocation;
 use self::login::Login;
-pub(crate) use self::quoting::connect_command;
 use self::relations::RelationNames;
 use self::replication::Standby;
 use self::session::{OpenError, Server, Session};
@@ -72,7 +75,7 @@ use crate::transaction::apply_once;
 const PROGRAMS: [&str; 2] = ["postgres", "postmaster"];
 
 #[derive(Debug)]
-pub(crate) struct Postgres {
+struct Postgres {
     login: Login,
     spec: SourceSpec,
     context: Context,
@@ -123,7 +126,7 @@ impl Memory {
 }
 
 impl Postgres {
-    pub(crate) fn new(spec: &SourceSpec, _program: &Program, context: Context) -> Result<Self, String> {
+    fn new(spec: &SourceSpec, _program: &Program, context: Context) -> Result<Self, String> {
         Ok(Self {
             login: Login::new(spec)?,
             spec: spec.clone(),

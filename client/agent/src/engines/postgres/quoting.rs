@@ -16,7 +16,7 @@ pub(super) fn identifier(name: &str) -> String {
 }
 
 /// psql reads a database name that contains `=` as a connection string, so unusual names are wrapped in one.
-pub(crate) fn connect_command(database: &str) -> String {
+pub(super) fn connect_command(database: &str) -> String {
     if identifier(database) == database {
         return format!("\\connect {database}");
     }

@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::connection::connect;
 use super::quoting::{literal, quoted};
+use super::remedies::server_error;
 use crate::readers::budget;
 use crate::readers::identity::Identity;
 use crate::readers::rows::{Named, number, text_ref};
@@ -123,8 +124,10 @@ impl From<OpenError> for SourceError {
 
 impl From<tokio_postgres::Error> for SourceError {
     fn from(error: tokio_postgres::Error) -> Self {
-        let cause = error.code().map_or(Cause::Driver, |state| Cause::Postgres(state.code().to_owned()));
-        Self::new(cause, error_text(&error))
+        match error.code() {
+            Some(state) => server_error(state.code(), error_text(&error)),
+            None => Self::new(Cause::Driver, error_text(&error)),
+        }
     }
 }
 

@@ -10,20 +10,53 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use unum_host::Program;
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::current::MEMORY_CONSUMERS;
 use unum_sdk::config::ConfigRequest;
 
+use super::Engine;
 use crate::readers::context::Context;
 use crate::readers::http::Http;
-use crate::source::{Missing, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
-
-pub(crate) const KIND: &str = "pprof";
+use crate::source::{Kind, Missing, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
 
 const TABLE: &str = MEMORY_CONSUMERS.name;
 
 /// A source with other tables waits for a profile for half of its interval, or for this time if that is longer.
 const WAIT_MIN: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct PprofEngine;
+
+impl Engine for PprofEngine {
+    fn name(&self) -> &'static str {
+        "pprof"
+    }
+
+    fn kind(&self) -> Kind {
+        Kind::Prometheus
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        &["url", "password", "tls", "cost_budget"]
+    }
+
+    fn open(&self, spec: &SourceSpec, _program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
+        Ok(Box::new(Pprof::new(spec, context)?))
+    }
+
+    fn tables(&self) -> &'static [&'static str] {
+        &[TABLE]
+    }
+
+    fn profiles_memory_for(&self, other: &dyn Engine) -> bool {
+        other.name() != self.name()
+    }
+
+    fn needs_all_tables(&self) -> bool {
+        true
+    }
+}
 
 /// Reads `memory_consumers` from a Go program.
 #[derive(Debug)]
@@ -35,11 +68,14 @@ pub(super) struct Heap {
 }
 
 impl Heap {
+    /// The profile of a source that has other tables.
     pub(super) fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
-        let is_pprof = context.options().is_pprof;
-        let limit = if is_pprof { spec.timeout } else { (spec.interval / 2).max(WAIT_MIN) };
+        Self::within((spec.interval / 2).max(WAIT_MIN), spec, context)
+    }
+
+    fn within(limit: Duration, spec: &SourceSpec, context: Context) -> Result<Self, String> {
         let http = Http::new(spec)?.for_profiles("/debug/pprof").within(limit);
-        Ok(Self { http, context, is_expected: AtomicBool::new(is_pprof) })
+        Ok(Self { http, context, is_expected: AtomicBool::new(false) })
     }
 
     /// Call this last in a poll. It first hands the finished tables to the runtime, in case the request hangs.
@@ -72,15 +108,15 @@ impl Heap {
 
 /// Its polls never fail as a whole, because that would mark the node's program as down.
 #[derive(Debug)]
-pub(super) struct Pprof(Heap);
+struct Pprof(Heap);
 
 impl Pprof {
-    pub(super) fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
+    fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
         let url = spec.url.as_deref().and_then(|url| url::Url::parse(url).ok());
         if url.is_none_or(|url| !matches!(url.scheme(), "http" | "https")) {
-            return Err(format!("a {KIND} source needs an HTTP address; set url = \"http://HOST:PORT\""));
+            return Err("a pprof source needs an HTTP address; set url = \"http://HOST:PORT\"".into());
         }
-        Heap::new(spec, context).map(Self)
+        Ok(Self(Heap { is_expected: AtomicBool::new(true), ..Heap::within(spec.timeout, spec, context)? }))
     }
 }
 

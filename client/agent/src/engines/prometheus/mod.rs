@@ -3,22 +3,46 @@
 use std::sync::Once;
 
 use async_trait::async_trait;
+use unum_host::Program;
 use unum_sdk::config::ConfigRequest;
 
+use super::Engine;
+use crate::readers::context::Context;
 use crate::readers::http::Http;
 use crate::readers::metrics::{Filter, Page};
-use crate::source::{Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
+use crate::source::{Kind, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
+
+#[derive(Debug)]
+pub(super) struct PrometheusEngine;
+
+impl Engine for PrometheusEngine {
+    fn name(&self) -> &'static str {
+        "prometheus"
+    }
+
+    fn kind(&self) -> Kind {
+        Kind::Prometheus
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        &["url", "password", "tls", "allow", "deny"]
+    }
+
+    fn open(&self, spec: &SourceSpec, _program: &Program, _context: Context) -> Result<Box<dyn Source>, String> {
+        Ok(Box::new(Prometheus::new(spec)?))
+    }
+}
 
 /// A source that scrapes a Prometheus endpoint.
 #[derive(Debug)]
-pub(super) struct Prometheus {
+struct Prometheus {
     http: Http,
     filter: Filter,
     empty_warning: Once,
 }
 
 impl Prometheus {
-    pub(super) fn new(spec: &SourceSpec) -> Result<Self, String> {
+    fn new(spec: &SourceSpec) -> Result<Self, String> {
         Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, None), empty_warning: Once::new() })
     }
 }

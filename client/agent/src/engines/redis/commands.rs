@@ -4,7 +4,7 @@ use ::redis::aio::MultiplexedConnection;
 use ::redis::{Cmd, FromRedisValue, RedisError, cmd};
 
 use crate::readers::budget;
-use crate::source::{Cause, SourceError};
+use crate::source::{Cause, Refusal, SourceError};
 
 /// One round trip, whose time is charged to the running collector.
 pub(super) async fn query<T: FromRedisValue>(
@@ -28,7 +28,11 @@ pub(super) fn error_text(error: &RedisError) -> String {
 
 impl From<RedisError> for SourceError {
     fn from(error: RedisError) -> Self {
-        Self::new(error.code().map_or(Cause::Driver, |word| Cause::Redis(word.to_owned())), error_text(&error))
+        let of_server = |word: &str| {
+            let refusal = if word == "NOPERM" { Refusal::Privilege } else { Refusal::Other };
+            Cause::Server { code: word.to_owned(), refusal }
+        };
+        Self::new(error.code().map_or(Cause::Driver, of_server), error_text(&error))
     }
 }
 

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use unum_sdk::kill::KillOutcome;
 
 use super::{Redis, error_text, is_refusal, text};
-use crate::readers::kill::{BY_HAND, Database, Found, Handle, ended, uptime_at_least};
+use crate::readers::kill::{BY_HAND, Found, Handle, Sessions, ended, uptime_at_least};
 
 struct Target {
     connection: MultiplexedConnection,
@@ -21,7 +21,7 @@ fn field<'a>(client: &'a str, name: &str) -> &'a str {
 }
 
 #[async_trait]
-impl Database for Redis {
+impl Sessions for Redis {
     async fn find(&self, id: u64) -> Result<Option<Found>, String> {
         let mut connection = self.open().await?;
         let wanted = id.to_string();

@@ -5,7 +5,7 @@ use chrono::{DateTime, NaiveDateTime};
 use crate::readers::evidence::{Event, EventKind, LogEntry, LogTime, Severity};
 use crate::readers::logs::{LogFormat, LogParser, Record};
 
-pub(crate) static FORMAT: LogFormat = LogFormat {
+pub(in crate::engines) static FORMAT: LogFormat = LogFormat {
     name: "Redis",
     extension: "",
     parser: || Box::new(Parser),

@@ -8,13 +8,14 @@
 mod adapter;
 mod clients;
 mod commands;
+mod engine;
 mod errors;
 mod files;
 mod gaps;
 mod grants;
 mod info;
 mod kill;
-pub(crate) mod log;
+pub(super) mod log;
 mod refusals;
 mod replication;
 mod saved_user;
@@ -35,6 +36,7 @@ use unum_sdk::config::{ConfigRequest, ConfigUpdate};
 
 use self::clients::Clients;
 use self::commands::{error_text, is_refusal, text};
+pub(super) use self::engine::RedisEngine;
 use self::errors::Errors;
 use self::info::{Info, field};
 use self::refusals::Refusals;
@@ -50,7 +52,7 @@ use crate::transaction::apply_once;
 
 /// A source that reads Redis or Valkey.
 #[derive(Debug)]
-pub(crate) struct Redis {
+struct Redis {
     info: ConnectionInfo,
     spec: SourceSpec,
     context: Context,
@@ -79,7 +81,7 @@ impl Memory {
 }
 
 impl Redis {
-    pub(crate) fn new(spec: &SourceSpec, _program: &Program, context: Context) -> Result<Self, String> {
+    fn new(spec: &SourceSpec, _program: &Program, context: Context) -> Result<Self, String> {
         // Discard the driver's error, which may contain the password.
         let wrong =
             |_: RedisError| remedies::for_url(spec, "invalid url for a redis source; use redis://user@host:6379");

@@ -7,12 +7,13 @@ use ::redis::aio::MultiplexedConnection;
 use ::redis::{RedisError, Value as Reply, cmd};
 
 use super::commands::query;
+use super::engine::message_files;
 use super::files::Files;
 use super::{
     Info, Redis, clients, error_text, errors, gaps, is_refusal, log, replication, sessions, settings, slow_log, status,
     text, topology,
 };
-use crate::readers::redact::{Dialect, Installation};
+use crate::readers::redact::Dialect;
 use crate::source::{Missing, Reading, SourceSpec, TableSelection};
 
 impl Redis {
@@ -102,7 +103,8 @@ impl Redis {
         let missing = |why: &str, remedy: &str| Ok(Err(Missing::new("database_log", why, remedy)));
         let is_local = self.context.options().is_local(&self.spec);
         if let Some(program) = info.get("executable").filter(|_| is_local) {
-            self.context.load_messages(Installation::Redis { program: program.into() }).await;
+            let program = Some(program.into());
+            self.context.load_messages(move || message_files(program)).await;
         }
         if self.context.options().names_log() {
             return Ok(Ok(()));

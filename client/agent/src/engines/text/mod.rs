@@ -11,16 +11,70 @@ use unum_proto::model::{Column, DataType, TableSnapshot};
 use unum_sdk::ColumnTypes;
 use unum_sdk::config::ConfigRequest;
 
+use super::Engine;
 use crate::config::command::Commands;
 use crate::parsers::{Columns, Existing, Options, ParseError, Parsed, Reading as TextReading};
+use crate::readers::context::Context;
 use crate::source::{Kind, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
 
 /// Input size limit, which keeps the agent's memory use low.
 const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
 
+const KEYS: &[&str] = &["table", "command", "path", "format", "rows", "pattern", "schema"];
+
+#[derive(Debug)]
+pub(super) struct CommandEngine;
+
+impl Engine for CommandEngine {
+    fn name(&self) -> &'static str {
+        "command"
+    }
+
+    fn kind(&self) -> Kind {
+        Kind::Command
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        KEYS
+    }
+
+    fn open(&self, spec: &SourceSpec, program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
+        Ok(Box::new(TextSource::new(spec, program, context.options().schema.clone())?))
+    }
+
+    fn timeout_remedy(&self) -> Option<&'static str> {
+        Some("use a command that prints its rows and exits, or raise the source's timeout")
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct FileEngine;
+
+impl Engine for FileEngine {
+    fn name(&self) -> &'static str {
+        "file"
+    }
+
+    fn kind(&self) -> Kind {
+        Kind::File
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        KEYS
+    }
+
+    fn open(&self, spec: &SourceSpec, program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
+        Ok(Box::new(TextSource::new(spec, program, context.options().schema.clone())?))
+    }
+
+    fn timeout_remedy(&self) -> Option<&'static str> {
+        Some("check the file system, or raise the source's timeout")
+    }
+}
+
 /// A source that parses one table from a file or a command's output.
 #[derive(Debug)]
-pub(super) struct TextSource {
+struct TextSource {
     table: String,
     reading: TextReading,
     from: From,
@@ -49,7 +103,7 @@ struct File {
 }
 
 impl TextSource {
-    pub(super) fn new(spec: &SourceSpec, program: &Program, schema: Option<Columns>) -> Result<Self, String> {
+    fn new(spec: &SourceSpec, program: &Program, schema: Option<Columns>) -> Result<Self, String> {
         let kind = spec.kind;
         let table =
             spec.table.clone().ok_or_else(|| format!("a {kind} source requires a table name; add table = \"…\""))?;

@@ -7,18 +7,21 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use serde::Deserialize;
 use serde_json::Value as Json;
+use unum_host::Program;
 use unum_proto::model::limits::DESCRIPTION_CHARS_MAX;
 use unum_proto::model::{ConfigOutcome, DataType, TableSnapshot, Value};
 use unum_proto::schemas::workload::TIDB_SERVER;
 use unum_sdk::config::{ConfigEntry, ConfigRequest};
 
+use super::Engine;
+use super::mysql::MysqlEngine;
 use super::pprof::Heap;
 use crate::readers::context::Context;
 use crate::readers::http::Http;
 use crate::readers::metrics::{Filter, Page};
 use crate::readers::rows::{Rows, as_type, of_json};
 use crate::readers::settings;
-use crate::source::{Missing, Persistence, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
+use crate::source::{Kind, Missing, Persistence, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
 
 /// The default metric allowlist: throughput, latency and resource usage.
 const USUAL: &[&str] = &[
@@ -43,9 +46,35 @@ const FORM_FIELDS: [(&str, &str); 5] = [
     ("transaction-summary.transaction-id-digest-min-duration", "transaction_id_digest_min_duration"),
 ];
 
+#[derive(Debug)]
+pub(super) struct TidbEngine;
+
+impl Engine for TidbEngine {
+    fn name(&self) -> &'static str {
+        "tidb"
+    }
+
+    fn kind(&self) -> Kind {
+        Kind::Tidb
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        &["url", "password", "tls", "config_file", "cost_budget", "allow", "deny"]
+    }
+
+    fn open(&self, spec: &SourceSpec, _program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
+        Ok(Box::new(Tidb::new(spec, context)?))
+    }
+
+    fn profiles_memory_for(&self, other: &dyn Engine) -> bool {
+        // TiDB reports its memory only on the status port.
+        other.name() == MysqlEngine.name()
+    }
+}
+
 /// A source that reads TiDB's status port.
 #[derive(Debug)]
-pub(super) struct Tidb {
+struct Tidb {
     http: Http,
     filter: Filter,
     heap: Heap,
@@ -93,7 +122,7 @@ fn form_field(key: &str) -> Option<&'static str> {
 }
 
 impl Tidb {
-    pub(super) fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
+    fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
         Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, Some(USUAL)), heap: Heap::new(spec, context)? })
     }
 

@@ -4,15 +4,18 @@
 
 use async_trait::async_trait;
 use serde_json::{Value as Json, json};
+use unum_host::Program;
 use unum_proto::model::ConfigOutcome;
 use unum_sdk::config::ConfigRequest;
 
-use super::unified_log::ServerLog;
+use super::Engine;
+use super::unified_log::{self, ServerLog};
 use crate::readers::context::Context;
 use crate::readers::http::{Answer, Http};
+use crate::readers::logs::Logging;
 use crate::readers::metrics::{Filter, Page};
 use crate::readers::settings;
-use crate::source::{Missing, Persistence, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
+use crate::source::{Kind, Missing, Persistence, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
 
 /// The default metric allowlist. The full set has tens of thousands of samples.
 const USUAL: &[&str] = &[
@@ -27,16 +30,41 @@ const USUAL: &[&str] = &[
     "tikv_server_info",
 ];
 
+#[derive(Debug)]
+pub(super) struct TikvEngine;
+
+impl Engine for TikvEngine {
+    fn name(&self) -> &'static str {
+        "tikv"
+    }
+
+    fn kind(&self) -> Kind {
+        Kind::Tikv
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        &["url", "password", "tls", "config_file", "redact_logs", "allow", "deny"]
+    }
+
+    fn open(&self, spec: &SourceSpec, _program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
+        Ok(Box::new(Tikv::new(spec, context)?))
+    }
+
+    fn logging(&self) -> &'static Logging {
+        &unified_log::LOGGING
+    }
+}
+
 /// A source that reads TiKV's status port.
 #[derive(Debug)]
-pub(super) struct Tikv {
+struct Tikv {
     http: Http,
     filter: Filter,
     log: ServerLog,
 }
 
 impl Tikv {
-    pub(super) fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
+    fn new(spec: &SourceSpec, context: Context) -> Result<Self, String> {
         Ok(Self { http: Http::new(spec)?, filter: Filter::new(spec, Some(USUAL)), log: ServerLog::new(spec, context) })
     }
 

@@ -14,10 +14,13 @@ use unum_proto::schemas::evidence::LOG;
 
 use crate::readers::context::Context;
 use crate::readers::evidence::{Event, EventKind, LogEntry, LogTime, Severity};
-use crate::readers::logs::{Location, Log, LogFormat, LogParser, Record};
+use crate::readers::logs::{Location, Log, LogFormat, LogParser, Logging, Record};
 use crate::source::{Missing, Reading, SourceSpec, TableSelection};
 
-pub(crate) static FORMAT: LogFormat = LogFormat {
+/// The logging of PD and TiKV.
+pub(super) static LOGGING: Logging = Logging { formats: &[&FORMAT], ..Logging::NONE };
+
+pub(super) static FORMAT: LogFormat = LogFormat {
     name: "tidb",
     extension: ".log",
     parser: || Box::new(Parser),

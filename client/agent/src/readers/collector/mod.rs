@@ -15,8 +15,7 @@ use unum_sdk::DiagnosticCode;
 
 pub(crate) use self::answer::Answer;
 use super::redact::{self, Dialect};
-use crate::engines::{mysql, postgres};
-use crate::source::{Kind, Secret, SourceError, SourceSpec};
+use crate::source::{Secret, SourceError, SourceSpec};
 
 /// How much later than the agent's deadline the server's own limit expires. MySQL can end a query at that limit without
 /// an error, so it only covers an agent that stalls or dies.
@@ -24,8 +23,6 @@ pub(crate) const SERVER_GRACE: Duration = Duration::from_millis(500);
 
 /// The time limit of cancelling a query, and of logging out.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-
-const PROBE_TIMEOUT_MS: u64 = 5_000;
 
 /// The `collector` key of a source.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -125,25 +122,4 @@ pub(crate) fn is_show(sql: &str, dialect: Dialect) -> Result<bool, Failure> {
         Some("select" | "with" | "table" | "values") => Ok(false),
         _ => Err(Failure::invalid("a collector must be one query or SHOW statement")),
     }
-}
-
-/// Runs a collector once. Dropping the future skips the cancellation, so use `stop` instead; each step has a time limit.
-pub(crate) async fn run(
-    spec: &SourceSpec,
-    account: &Account,
-    collector: &Collector,
-    stop: &CancellationToken,
-) -> Result<Answer, Failure> {
-    match spec.kind {
-        Kind::Mysql => mysql::collector::run(spec, account, collector, stop).await,
-        Kind::Postgres => postgres::collector::run(spec, account, collector, stop).await,
-        kind => Err(Failure::invalid(format!("a {kind} source cannot run collectors"))),
-    }
-}
-
-/// Checks that collectors can run under this account.
-pub(crate) async fn probe(spec: &SourceSpec, account: &Account) -> Result<(), Failure> {
-    let (name, query) = ("probe".into(), "SELECT 1 AS one".into());
-    let collector = Collector { name, query, timeout_ms: PROBE_TIMEOUT_MS, ..Collector::default() };
-    run(spec, account, &collector, &CancellationToken::new()).await.map(drop)
 }

@@ -7,7 +7,6 @@ use unum_proto::schemas::evidence::LOG;
 
 use super::{Context, Options, run_blocking};
 use crate::readers::logs::{Location, Log, LogFormat, LogReader, Saved};
-use crate::readers::redact::Installation;
 use crate::source::{Missing, now_us};
 
 /// Allows for cached log settings, and for logs whose times are whole seconds.
@@ -98,7 +97,7 @@ impl Context {
             following.saved = self.load().await;
             if let Some(saved) = &following.saved {
                 let mut state = self.state();
-                state.logs.remembered = saved.log();
+                state.logs.remembered = saved.log(self.0.logging.formats);
                 state.evidence.utc_offset_s = state.evidence.utc_offset_s.or(saved.utc_offset_s);
             }
         }
@@ -114,7 +113,7 @@ impl Context {
         let format = log.format;
         let needs_messages = format.templates.is_empty() && self.state().evidence.catalog.is_none();
         if needs_messages {
-            self.load_messages(Installation::Unknown).await;
+            self.load_messages(self.0.logging.packaged_messages).await;
         }
         if let Some(time_us) = self.servers().changed_at_us() {
             self.state().evidence.count_since(time_us);

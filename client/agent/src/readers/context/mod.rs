@@ -15,10 +15,10 @@ use unum_proto::schemas::evidence::{ERRORS, EVENTS, LOG, PLANS};
 use self::log::{Following, KnownLogs};
 use super::evidence::{Event, Evidence, LogEntry, Plan};
 use super::identity::Servers;
-use super::logs::{LogFormat, Record};
-use super::redact::{Catalog, Installation};
+use super::logs::{LogFormat, Logging, Record};
+use super::redact::Catalog;
 use crate::parsers::Columns;
-use crate::source::{Kind, Missing, Reading, SourceSpec, TableSelection};
+use crate::source::{Missing, Reading, SourceSpec, TableSelection};
 
 /// The time limit for reading a local server's configuration files or log.
 const FILES_TIMEOUT: Duration = Duration::from_secs(3);
@@ -55,8 +55,6 @@ pub(crate) struct Options {
     pub journal_unit: Option<String>,
     /// The account that runs the queries of `CREATE COLLECTOR`. Without it, none run.
     pub collector: Option<super::collector::Account>,
-    /// Whether the source has `kind = "pprof"`. [`Kind`] cannot gain a variant, so its spec says `Prometheus`.
-    pub is_pprof: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -68,11 +66,6 @@ pub(crate) enum Release {
 }
 
 impl Options {
-    /// The source's kind, as `agent.toml` names it.
-    pub(crate) fn kind_name(&self, spec: &SourceSpec) -> String {
-        if self.is_pprof { crate::engines::pprof::KIND.to_owned() } else { spec.kind.to_string() }
-    }
-
     /// Whether the database's processes and files are on this host.
     pub(crate) fn is_local(&self, spec: &SourceSpec) -> bool {
         self.local.unwrap_or_else(|| spec.is_local())
@@ -109,7 +102,7 @@ pub(crate) struct Context(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    kind: Kind,
+    logging: &'static Logging,
     options: Options,
     /// The source's `tables` option.
     named: Vec<String>,
@@ -156,8 +149,8 @@ async fn run_blocking<T: Send + 'static>(
 
 /// The methods that a source calls.
 impl Context {
-    pub(crate) fn new(spec: &SourceSpec, options: Options) -> Self {
-        let mut evidence = Evidence::new(spec, options.plans);
+    pub(crate) fn new(spec: &SourceSpec, options: Options, logging: &'static Logging) -> Self {
+        let mut evidence = Evidence::new(spec, logging.dialect, options.plans);
         evidence.redacts_logs = options.redact_logs.unwrap_or(spec.redact);
         let state = Mutex::new(State {
             progress: Progress::default(),
@@ -170,7 +163,7 @@ impl Context {
         let named = spec.tables.clone().unwrap_or_default();
         let log_owner = format!("{:?}", (spec.address(), options.local, &options.error_log, &options.journal_unit));
         Self(Arc::new(Shared {
-            kind: spec.kind,
+            logging,
             options,
             named,
             state,
@@ -245,9 +238,8 @@ impl Context {
 
     /// Loads the server's message formats, which make redacted messages readable. Unchanged files are read only once.
     /// Returns false after a timeout; a later call then finds the result.
-    pub(crate) async fn load_messages(&self, installation: Installation) -> bool {
-        let kind = self.0.kind;
-        let Some(catalog) = self.read_files(move || Catalog::load(kind, &installation)).await else { return false };
+    pub(crate) async fn load_messages(&self, find_files: impl FnOnce() -> Vec<PathBuf> + Send + 'static) -> bool {
+        let Some(catalog) = self.read_files(move || Catalog::load(find_files())).await else { return false };
         self.state().evidence.catalog = Some(catalog);
         true
     }

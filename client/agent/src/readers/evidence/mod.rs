@@ -22,7 +22,7 @@ use super::logs::{LogFormat, Record};
 pub(crate) use super::records::{Event, EventKind, LogEntry, LogTime, Plan, Severity};
 use super::redact::{self, Catalog, Dialect, Message, Origin};
 use super::rows::{Rows, host_of, rounded, short_name, shortened};
-use crate::source::{Kind, SourceSpec, now_us};
+use crate::source::{SourceSpec, now_us};
 
 /// Length limit for a message or a statement.
 const TEXT_BYTES_MAX: usize = 2_048;
@@ -108,9 +108,9 @@ impl Evidence {
         self.errors.writes
     }
 
-    pub(crate) fn new(spec: &SourceSpec, keeps_plans: bool) -> Self {
+    pub(crate) fn new(spec: &SourceSpec, dialect: Dialect, keeps_plans: bool) -> Self {
         Self {
-            dialect: if spec.kind == Kind::Postgres { Dialect::Postgres } else { Dialect::MySql },
+            dialect,
             redacts_logs: spec.redact,
             catalog: None,
             keeps_plans,

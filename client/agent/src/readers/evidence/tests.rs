@@ -1,8 +1,13 @@
 use super::*;
-use crate::engines::redis::log::FORMAT;
+use crate::engines;
+use crate::source::Kind;
+
+fn redis_format() -> &'static LogFormat {
+    engines::of(Kind::Redis).logging().formats[0]
+}
 
 fn evidence(rows_max: usize) -> Evidence {
-    Evidence::new(&SourceSpec { rows_max, ..SourceSpec::new(Kind::Postgres) }, true)
+    Evidence::new(&SourceSpec { rows_max, ..SourceSpec::new(Kind::Postgres) }, Dialect::Postgres, true)
 }
 
 fn column(evidence: &mut Evidence, table: &str, name: &str) -> Vec<Value> {
@@ -17,7 +22,7 @@ fn error(code: usize, sql: &str) -> Record {
 
 #[test]
 fn equal_errors_share_a_row_and_errors_logged_before_startup_are_not_counted() {
-    let (mut evidence, format) = (evidence(10), LogFormat { counts_errors: true, ..FORMAT });
+    let (mut evidence, format) = (evidence(10), LogFormat { counts_errors: true, ..*redis_format() });
     for number in 0..5 {
         evidence.add(error(1, &format!("SELECT {number}")), &format, number < 2);
     }
@@ -28,7 +33,7 @@ fn equal_errors_share_a_row_and_errors_logged_before_startup_are_not_counted() {
 
 #[test]
 fn errors_without_a_code_or_statement_are_counted_by_message() {
-    let (mut evidence, format) = (evidence(10), LogFormat { counts_errors: true, ..FORMAT });
+    let (mut evidence, format) = (evidence(10), LogFormat { counts_errors: true, ..*redis_format() });
     for (message, count) in [("no login for role ann", 1), ("unknown role bob", 2), ("unknown role eve", 3)] {
         let entry = LogEntry { severity: Severity::Fatal, message: message.into(), ..LogEntry::default() };
         (0..count).for_each(|_| evidence.add(Record::Log(entry.clone()), &format, false));
@@ -43,14 +48,14 @@ fn messages_have_their_own_switch_and_statements_stay_redacted() {
     assert_eq!(evidence.error_message(1644, Some("CALL `p` ( )"), "invalid ann"), "?");
     evidence.redacts_logs = false;
     let entry = LogEntry { message: "invalid ann".into(), statement: Some("SELECT 1".into()), ..LogEntry::default() };
-    evidence.add(Record::Log(entry), &FORMAT, false);
+    evidence.add(Record::Log(entry), redis_format(), false);
     assert_eq!(column(&mut evidence, LOG.name, "message"), ["invalid ann".into()]);
     assert_eq!(column(&mut evidence, LOG.name, "digest_text"), ["SELECT ?".into()]);
 }
 
 #[test]
 fn error_flood_is_counted_in_full_and_does_not_evict_entries_of_other_severities() {
-    let (mut evidence, format) = (evidence(2), LogFormat { counts_errors: true, ..FORMAT });
+    let (mut evidence, format) = (evidence(2), LogFormat { counts_errors: true, ..*redis_format() });
     evidence.add(Record::Log(LogEntry { time: LogTime::Utc(1), ..LogEntry::default() }), &format, false);
     (0..100).for_each(|code| evidence.add(error(code, "SELECT 1"), &format, false));
     assert_eq!(column(&mut evidence, ERRORS.name, "error_count"), [98u64, 1, 1].map(Value::from));
@@ -75,7 +80,7 @@ fn an_event_in_a_log_has_the_time_of_its_entry_in_utc() {
     evidence.utc_offset_s = Some(3600);
     let time = LogTime::Local("2024-03-01T13:00:00".parse().unwrap());
     for record in [Record::Log(LogEntry { time, ..LogEntry::default() }), Record::Event(Event::default())] {
-        evidence.add(record, &FORMAT, true);
+        evidence.add(record, redis_format(), true);
     }
     assert_eq!(column(&mut evidence, EVENTS.name, "time"), [Value::Timestamp(1_709_294_400_000_000)]);
 }

@@ -73,11 +73,16 @@ impl Lines {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engines::redis::log::FORMAT;
+    use crate::engines;
+    use crate::source::Kind;
+
+    fn redis_format() -> &'static LogFormat {
+        engines::of(Kind::Redis).logging().formats[0]
+    }
 
     #[test]
     fn an_oversized_line_is_skipped_in_bounded_memory() {
-        let (mut lines, mut records) = (Lines::new(&FORMAT), Vec::new());
+        let (mut lines, mut records) = (Lines::new(redis_format()), Vec::new());
         let entry = "1:M 27 Dec 2026 13:00:00.000 * Server initialized";
         for _ in 0..50 {
             lines.feed(entry.repeat(1_000).as_bytes(), &mut records);

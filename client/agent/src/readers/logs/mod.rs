@@ -1,6 +1,5 @@
-//! Reading of a database's log. Each engine supplies a [`LogFormat`], and lists it in [`formats`].
+//! Reading of a database's log. Each engine lists its [`LogFormat`]s in its [`Logging`].
 
-pub(crate) mod formats;
 mod journal;
 pub(crate) mod lines;
 mod location;
@@ -8,6 +7,9 @@ mod reader;
 mod saved;
 
 use std::fmt;
+use std::path::PathBuf;
+
+use super::redact::Dialect;
 
 pub(crate) use self::location::{Location, Log, LogSettings};
 pub(crate) use self::reader::LogReader;
@@ -46,4 +48,19 @@ pub(crate) struct LogFormat {
     pub templates: &'static [&'static str],
     /// Builds a sample log with `value` wherever application data can occur, escaped as the server would escape it.
     pub example: fn(value: &str) -> String,
+}
+
+/// How the logs of an engine are read and redacted.
+#[derive(Debug)]
+pub(crate) struct Logging {
+    /// The dialect of the statements in its logs.
+    pub dialect: Dialect,
+    pub formats: &'static [&'static LogFormat],
+    /// Finds the message files of a distribution's package. They stand in for those of a remote server, because most
+    /// messages are the same in all versions. Blocks on the file system.
+    pub packaged_messages: fn() -> Vec<PathBuf>,
+}
+
+impl Logging {
+    pub(crate) const NONE: Self = Self { dialect: Dialect::MySql, formats: &[], packaged_messages: Vec::new };
 }

@@ -6,8 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use unum_host::tail::Bookmark;
 
-use super::formats::FORMATS;
-use super::{Location, Log, LogSettings};
+use super::{Location, Log, LogFormat, LogSettings};
 
 const FILE: &str = "log.json";
 
@@ -36,13 +35,13 @@ impl Saved {
     }
 
     /// `None` if another version of the agent saved a format that this one lacks.
-    pub(crate) fn log(&self) -> Option<Log> {
-        let format = FORMATS.iter().map(|(_, format)| *format).find(|format| format.name == self.format)?;
+    pub(crate) fn log(&self, formats: &[&'static LogFormat]) -> Option<Log> {
+        let format = formats.iter().copied().find(|format| format.name == self.format)?;
         Some(Log { location: self.location.clone(), format, settings: self.settings.clone() })
     }
 
     pub(crate) fn position_in(&self, log: &Log) -> Option<Position> {
-        self.position.clone().filter(|_| self.log().is_some_and(|own| own.is_same_stream(log)))
+        self.position.clone().filter(|_| self.log(&[log.format]).is_some_and(|own| own.is_same_stream(log)))
     }
 
     pub(crate) fn load(directory: &Path) -> Result<Option<Self>, String> {
@@ -70,22 +69,25 @@ impl Saved {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engines::postgres::log::{CSV, STDERR};
+    use crate::engines;
+    use crate::source::Kind;
 
     #[test]
     fn a_saved_position_applies_only_to_its_own_log() {
+        let formats = engines::of(Kind::Postgres).logging().formats;
+        let (stderr, csv) = (formats[0], formats[1]);
         let root = tempfile::tempdir().unwrap();
         let directory = root.path().join("source");
         assert_eq!(Saved::load(&directory), Ok(None));
         let journal = |unit: &str| Location::Journal(unit.to_owned());
         let settings = LogSettings { line_prefix: Some("%m ".into()), ..LogSettings::default() };
-        let log = Log { location: journal("a"), format: &STDERR, settings };
+        let log = Log { location: journal("a"), format: stderr, settings };
         let position = Some(Position::Journal("s=1".into()));
         Saved::new("owner".into(), log.clone(), Some(60), position.clone()).store(&directory).unwrap();
 
         let saved = Saved::load(&directory).unwrap().unwrap();
-        assert_eq!((saved.log().unwrap().settings, saved.position_in(&log)), (log.settings, position));
-        for other in [Log::new(journal("b"), &STDERR), Log::new(journal("a"), &CSV)] {
+        assert_eq!((saved.log(formats).unwrap().settings, saved.position_in(&log)), (log.settings, position));
+        for other in [Log::new(journal("b"), stderr), Log::new(journal("a"), csv)] {
             assert_eq!(saved.position_in(&other), None);
         }
         std::fs::write(directory.join(FILE), "").unwrap();

@@ -9,8 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
 
 use super::format::{conversion, literal};
-use super::installation::{self, Installation};
-use crate::source::Kind;
+use super::installation;
 
 const FORMAT_BYTES_MAX: usize = 1_024;
 const WORD_BYTES_MAX: usize = 32;
@@ -64,13 +63,13 @@ impl fmt::Debug for Catalog {
 }
 
 impl Catalog {
-    /// The formats of an installation. The catalog is empty if no file can be read. Blocks on the file system.
-    pub(crate) fn load(kind: Kind, installation: &Installation) -> Arc<Self> {
+    /// The formats in a server's program and message files. The catalog is empty if no file can be read. Blocks on the file system.
+    pub(crate) fn load(files: Vec<PathBuf>) -> Arc<Self> {
         let with_time = |path: PathBuf| {
             let modified = path.metadata().and_then(|metadata| metadata.modified()).ok();
             (path, modified)
         };
-        let files: Files = installation.files(kind).into_iter().map(with_time).collect();
+        let files: Files = files.into_iter().map(with_time).collect();
         let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
         let cached = cache().iter().find(|(known, _)| *known == files).map(|(_, catalog)| Arc::clone(catalog));
         cached.unwrap_or_else(|| {

@@ -3,7 +3,7 @@
 mod catalog;
 mod fallback;
 mod format;
-mod installation;
+pub(crate) mod installation;
 mod known;
 mod message;
 mod names;
@@ -17,7 +17,6 @@ use unum_proto::model::Value;
 
 pub(crate) use self::catalog::Catalog;
 pub(crate) use self::fallback::message;
-pub(crate) use self::installation::Installation;
 pub(crate) use self::message::{Message, Origin};
 pub(crate) use self::replication::without_values;
 pub(crate) use self::statement::{Dialect, without_literals};

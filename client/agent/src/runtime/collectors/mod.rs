@@ -16,7 +16,8 @@ use super::feed::Feeder;
 use super::poll::Numbered;
 use super::push_loop::Node;
 use super::update::{FeedUpdate, Outage};
-use crate::readers::collector::{self, Account, Answer, Failure};
+use crate::engines::Engine;
+use crate::readers::collector::{Account, Answer, Failure};
 use crate::source::{SourceSpec, now_us};
 
 /// The pause before a result is pushed again.
@@ -24,13 +25,16 @@ const PUSH_PAUSE: Duration = Duration::from_secs(1);
 
 /// Follows the node's collectors once the agent holds its lease. Without the opt-in, it does not even ask for them.
 pub(super) fn start(node: &mut Node, sources: &[Numbered]) {
-    let opted_in = |source: &Numbered| Some((source.spec.clone(), source.context.options().collector.clone()?));
-    let Some((spec, account)) = sources.iter().find_map(opted_in) else { return };
-    let runner = Runner { spec, account, number: sources.len(), feeder: node.feeder(), schedule: Schedule::default() };
+    let opted_in =
+        |source: &Numbered| Some((source.engine, source.spec.clone(), source.context.options().collector.clone()?));
+    let Some((engine, spec, account)) = sources.iter().find_map(opted_in) else { return };
+    let runner =
+        Runner { engine, spec, account, number: sources.len(), feeder: node.feeder(), schedule: Schedule::default() };
     node.when_registered(move |publisher| Box::pin(runner.follow(publisher.collectors())));
 }
 
 struct Runner {
+    engine: &'static dyn Engine,
     spec: SourceSpec,
     account: Account,
     /// An index that no source has, for outages.
@@ -67,8 +71,9 @@ impl Runner {
     async fn run(&mut self, collector: Collector, sets: &mut BoxStream<'static, CollectorSet>) {
         let (began, stop, mut newest) = (Instant::now(), CancellationToken::new(), None);
         let (spec, account, own, stopped) = (self.spec.clone(), self.account.clone(), collector.clone(), stop.clone());
+        let engine = self.engine;
         // A separate task contains a driver's panic, and still cancels the query if the node stops.
-        let mut task = tokio::spawn(async move { collector::run(&spec, &account, &own, &stopped).await });
+        let mut task = tokio::spawn(async move { engine.collect(&spec, &account, &own, &stopped).await });
         let _guard = stop.clone().drop_guard();
         let result = loop {
             tokio::select! {

@@ -13,7 +13,7 @@ use super::Setter;
 use super::file::{DatabaseFile, Running};
 use crate::runtime::poll::Numbered;
 use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
-use crate::source::{Kind, Source, Updated};
+use crate::source::{Source, Updated};
 use crate::transaction::{Outcomes, Transactions};
 
 /// The base time limit for a change with its checks and, if necessary, its undo.
@@ -28,10 +28,10 @@ pub(super) struct Database {
 impl Database {
     pub(super) fn new(source: &Numbered, file: Option<Arc<Mutex<DatabaseFile>>>, state_dir: Option<&Path>) -> Self {
         let (identity, masked) = (format!("{} {}", source.name, source.spec.address()), source.mask_settings.clone());
+        let persists_settings = source.engine.database().is_some_and(|own| own.conventions().persists_settings);
         Self {
             source: Arc::clone(&source.source),
-            // PostgreSQL persists every setting itself.
-            file: file.filter(|_| source.spec.kind != Kind::Postgres),
+            file: file.filter(|_| !persists_settings),
             transactions: Transactions::open(state_dir, &source.node, &identity, LIMIT, move |key| masked.has(key)),
         }
     }

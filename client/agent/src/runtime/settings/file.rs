@@ -13,7 +13,7 @@ use crate::readers::settings::spelled_like;
 use crate::runtime::poll::Numbered;
 use crate::source::adapter::{Goal, Remarks};
 use crate::source::setting::{Settings, Value};
-use crate::source::{Facts, Kind, Persistence, Updated};
+use crate::source::{Facts, Persistence, Updated};
 
 /// The running values of a source's settings.
 pub(super) type Running = BTreeMap<String, String>;
@@ -22,8 +22,13 @@ pub(super) type Running = BTreeMap<String, String>;
 pub(super) struct DatabaseFile {
     file: ConfigFile,
     path: PathBuf,
-    kind: Kind,
+    format: Option<Format>,
     context: Context,
+}
+
+/// A database's format does not depend on the file name.
+fn format_of(source: &Numbered) -> Option<Format> {
+    source.engine.database().map(|database| database.conventions().config_format)
 }
 
 /// The options that a MySQL server reads at startup.
@@ -46,7 +51,7 @@ pub(super) fn running_values<'a>(entries: impl IntoIterator<Item = &'a ConfigEnt
 /// `config_file`.
 pub(in crate::runtime) async fn add_option_values(source: &Numbered, entries: &[ConfigEntry], facts: &mut Facts) {
     let Some(path) = &source.spec.config_file else { return };
-    if source.spec.kind != Kind::Mysql || facts.is_empty() {
+    if format_of(source) != Some(Format::MySql) || facts.is_empty() {
         return;
     }
     let running = running_values(entries);
@@ -63,18 +68,12 @@ pub(in crate::runtime) async fn add_option_values(source: &Numbered, entries: &[
 }
 
 impl DatabaseFile {
-    /// The file of a source, if it has one. A database's format does not depend on the file name.
+    /// The file of a source, if it has one.
     pub(super) fn of(source: &Numbered, program: &Program) -> Option<Result<Self, String>> {
-        let kind = source.spec.kind;
-        let format = match kind {
-            Kind::Mysql => Some(Format::MySql),
-            Kind::Postgres => Some(Format::PostgreSql),
-            Kind::Redis => Some(Format::Redis),
-            _ => None,
-        };
+        let format = format_of(source);
         let path = source.spec.config_file.clone()?;
         let file = ConfigFile::new(program, path.clone(), format);
-        Some(file.map(|file| Self { file: file.adding(), path, kind, context: source.context.clone() }))
+        Some(file.map(|file| Self { file: file.adding(), path, format, context: source.context.clone() }))
     }
 
     pub(super) async fn check(mut self) -> Result<(), String> {
@@ -151,7 +150,7 @@ impl DatabaseFile {
             let Some(setting) = settings.get_mut(key) else { continue };
             setting.line = match (&entries, placement(option_files.as_ref(), key)) {
                 (Err(_), _) => Value::Unknown,
-                (Ok(entries), Placement::Key(name)) => line(self.kind, entries, &name),
+                (Ok(entries), Placement::Key(name)) => line(self.format, entries, &name),
                 (Ok(_), _) if matches!(option_files, Some(Err(_))) => Value::Unknown,
                 (Ok(_), Placement::End | Placement::Overridden(_)) => Value::Absent,
             };
@@ -193,13 +192,13 @@ impl DatabaseFile {
 
     /// Removes the line that [`Self::persist`] has added for a setting.
     async fn remove(&mut self, name: &str) -> Result<(), String> {
-        let group = if self.kind == Kind::Mysql { "mysqld." } else { "" };
+        let group = if self.format == Some(Format::MySql) { "mysqld." } else { "" };
         self.file.remove(&format!("{group}{name}")).await
     }
 
-    /// `None` for other databases than MySQL.
+    /// `None` unless the file has MySQL's format.
     async fn option_files(&mut self, running: &Running) -> Option<Result<OptionFiles, &'static str>> {
-        if self.kind != Kind::Mysql {
+        if self.format != Some(Format::MySql) {
             return None;
         }
         Some(option_files(&self.context, &self.path, running).await)
@@ -228,7 +227,7 @@ fn placement(option_files: Option<&Result<OptionFiles, &'static str>>, name: &st
 }
 
 /// The value of the line `name`. A directive with several lines, such as `save`, is not edited.
-fn line(kind: Kind, entries: &[ConfigEntry], name: &str) -> Value {
+fn line(format: Option<Format>, entries: &[ConfigEntry], name: &str) -> Value {
     if entries.iter().any(|entry| entry.key.strip_suffix("[0]") == Some(name)) {
         return Value::Unknown;
     }
@@ -237,7 +236,7 @@ fn line(kind: Kind, entries: &[ConfigEntry], name: &str) -> Value {
         entries.iter().filter(|entry| spelled(&entry.key) == name).find_map(|entry| entry.value.clone())
     };
     // `CONFIG REWRITE` renames the line of an alias.
-    find(folded).or_else(|| find(redis_name).filter(|_| kind == Kind::Redis)).into()
+    find(folded).or_else(|| find(redis_name).filter(|_| format == Some(Format::Redis))).into()
 }
 
 /// MySQL's option files treat `-` and `_` alike.

@@ -25,7 +25,7 @@ use super::source::read;
 use super::source_state::Shared;
 use super::update::FeedUpdate;
 use crate::config::SettableKeys;
-use crate::source::{Facts, Kind, Persistence, TableSelection, Updated};
+use crate::source::{Facts, Persistence, TableSelection, Updated};
 use crate::transaction::{Outcomes, deferred};
 
 /// The base time limit for a source without transactions to apply the keys of a change. `SET_LIMIT_PER_4_KEYS` is added
@@ -222,9 +222,8 @@ impl Setter {
             )));
         }
         // Leave the validation of values to the database server.
-        let is_database = self.of.sources.iter().any(|source| {
-            source.number == *number && matches!(source.spec.kind, Kind::Mysql | Kind::Postgres | Kind::Redis)
-        });
+        let is_database =
+            self.of.sources.iter().any(|source| source.number == *number && source.engine.database().is_some());
         match data_type.check(value) {
             Err(remedy) if !is_database => {
                 Err(ConfigOutcome::Rejected(format!("{key} is of type {data_type}; {remedy}")))

@@ -38,7 +38,8 @@ impl Source for Faulty {
 fn faulty(tables: [&str; 3]) -> Numbered {
     let (interval, timeout) = (Duration::from_millis(100), Duration::from_secs(3));
     let spec = SourceSpec { interval, timeout, ..SourceSpec::new(Kind::Postgres) };
-    let context = Context::new(&spec, Options::default());
+    let engine = crate::engines::of(spec.kind);
+    let context = Context::new(&spec, Options::default(), engine.logging());
     Numbered {
         number: 0,
         node: NodeKey::parse("db", "1").unwrap(),
@@ -47,6 +48,7 @@ fn faulty(tables: [&str; 3]) -> Numbered {
         wanted: TableSelection::of(spec.kind, Some(&tables.map(String::from))).unwrap(),
         budget: Arc::new(Budget::new(None, &spec)),
         allow_kill: false,
+        engine,
         spec,
         context,
         program: Program::at("unused"),

@@ -7,13 +7,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use unum_sdk::Error;
 
 use super::{Addition, Environment, SHELL_QUOTING, entry_without_password};
-use crate::engines::{accounts, remedies};
+use crate::engines::remedies;
 use crate::readers::context::Options;
 use crate::runtime::check::SCRIPT_TIMEOUT;
 use crate::setup::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, PasswordFacts, Request};
-use crate::setup::target::REDIS_DEFAULT_USER;
 use crate::source::grants::{Script, random_bytes};
-use crate::source::{Capability, Kind, SourceSpec, within};
+use crate::source::{Capability, SourceError, SourceSpec, within};
 
 pub(in crate::setup) fn new_password() -> Result<String, Error> {
     // The suffix satisfies policies that require each class of characters.
@@ -45,18 +44,7 @@ impl Addition<'_> {
             note("warning: the monitoring password, which this host stores, is also the administrator's; use another")?;
         }
         let exists = match administrator.ask::<bool>(Request::Exists(Access::of(spec))).await {
-            Err(why) if spec.kind == Kind::Postgres && remedies::uses_system_user(&why) => {
-                Err(Error::Refused(format!(
-                    "cannot log in as {admin}: {why}; {}.\nThen omit --admin after running in `sudo -u postgres psql`: {}",
-                    remedies::allow_password(&why, &format!("the user {user}")),
-                    self.create_statement(&why)
-                )))
-            }
-            Err(why) if remedies::uses_system_user(&why) => Err(Error::Refused(format!(
-                "cannot log in as {admin}: {why}; the account is authenticated by its system user, or does not exist. \
-                 Run this command with sudo on the server's host, use an administrator with a password, or omit --admin after running in the database's client: {}",
-                self.create_statement(&why)
-            ))),
+            Err(why) if self.target.database.uses_system_user(&why) => Err(self.needs_system_user(admin, &why)),
             Err(why) if remedies::is_rejected_login(&why) => Err(Error::Refused(format!(
                 "cannot log in as {admin}: {why}; check the name (usually {}), and enter its password at the prompt or \
                  set {ADMIN_PASSWORD_VARIABLE} ({SHELL_QUOTING}).\n{}",
@@ -71,7 +59,7 @@ impl Addition<'_> {
                 let why = "the URL has the administrator's password in place of a user name; remove it and the @";
                 return Err(Error::Refused(why.into()));
             }
-            if spec.kind == Kind::Mysql && user.contains('@') {
+            if self.target.conventions().accounts_have_hosts && user.contains('@') {
                 return Err(Error::Refused(format!(
                     "no account has the user name {user}; omit its @HOST, since --admin creates it for the agent's host"
                 )));
@@ -108,7 +96,7 @@ impl Addition<'_> {
         admin: Option<&Admin<'_>>,
     ) -> Result<Script, Error> {
         let Environment { note, program, .. } = self.environment;
-        let account = self.explained(spec, accounts(spec, options, program)).await?;
+        let account = self.explained(spec, self.target.database.accounts(spec, options, program)).await?;
         self.explained(spec, within(spec.timeout, account.log_in()).await).await?;
         let capabilities = Vec::from_iter(allow_kill.then_some(Capability::Kill));
         let missing = async || self.explained(spec, within(SCRIPT_TIMEOUT, account.missing(&capabilities)).await).await;
@@ -123,20 +111,31 @@ impl Addition<'_> {
     }
 
     pub(super) fn usual_admin(&self) -> &'static str {
-        match self.target.kind {
-            Kind::Postgres => "postgres",
-            Kind::Redis => REDIS_DEFAULT_USER,
-            _ => "root",
-        }
+        self.target.conventions().administrator
+    }
+
+    fn needs_system_user(&self, admin: &str, why: &SourceError) -> Error {
+        let (create, user) = (self.create_statement(why), format!("the user {}", self.target.user));
+        let remedy = self.target.database.allow_password(why, &user).zip(self.target.conventions().system_client);
+        Error::Refused(match remedy {
+            Some((remedy, client)) => {
+                format!(
+                    "cannot log in as {admin}: {why}; {remedy}.\nThen omit --admin after running in `{client}`: {create}"
+                )
+            }
+            None => format!(
+                "cannot log in as {admin}: {why}; the account is authenticated by its system user, or does not exist. \
+                 Run this command with sudo on the server's host, use an administrator with a password, or omit --admin \
+                 after running in the database's client: {create}"
+            ),
+        })
     }
 
     /// The alternative to an administrator's password, given the error of a rejected login.
     fn without_admin(&self, rejection: &str) -> String {
         let create = self.create_statement(rejection);
-        let client = match self.target.kind {
-            Kind::Postgres => "sudo -u postgres psql",
-            Kind::Mysql => "sudo mysql",
-            _ => return format!("Otherwise, omit --admin after running: {create}"),
+        let Some(client) = self.target.conventions().system_client else {
+            return format!("Otherwise, omit --admin after running: {create}");
         };
         format!(
             "On a new installation, {} often has no password and can log in only with `{client}` on the server. \
@@ -154,15 +153,7 @@ impl Addition<'_> {
 
     /// The statement that creates the monitoring account, given the error of a rejected login.
     pub(super) fn create_statement(&self, rejection: &str) -> String {
-        let user = &self.target.user;
-        match self.target.kind {
-            Kind::Postgres => format!("CREATE ROLE \"{user}\" LOGIN PASSWORD '…'"),
-            Kind::Redis if self.target.user_may_be_password() => "ACL SETUSER USER on >PASSWORD".into(),
-            Kind::Redis => format!("ACL SETUSER {user} on >PASSWORD"),
-            _ => {
-                let host = remedies::mysql_client_host(rejection).unwrap_or("AGENT_HOST");
-                format!("CREATE USER '{user}'@'{host}' IDENTIFIED BY '…'")
-            }
-        }
+        let user = if self.target.user_may_be_password() { "USER" } else { &self.target.user };
+        self.target.database.create_statement(user, rejection)
     }
 }

@@ -33,7 +33,7 @@ impl Addition<'_> {
             note(&restart)?;
             // Most of them end with the restart, and `cluster_sources` then shows the others.
             gaps.clear();
-            script.omit_preload_note();
+            script.notes.retain(|note| Some(note.as_str()) != self.target.conventions().restart_note);
         }
         let Some(log_gap) = log_gap else { return Ok(()) };
         // The group opens only the journal and /var/log, so it must not replace the warning about another file.

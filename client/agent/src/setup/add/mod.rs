@@ -25,7 +25,7 @@ use crate::engines::remedies;
 use crate::runtime::check::{self, Print};
 use crate::runtime::manifest::{File, NodeSpec};
 use crate::runtime::warnings;
-use crate::source::{Kind, Secret, SourceError, SourceSpec};
+use crate::source::{Secret, SourceError, SourceSpec};
 
 const PASSWORD_VARIABLE: &str = "UNUM_DB_PASSWORD";
 
@@ -115,7 +115,7 @@ struct Addition<'a> {
 pub async fn add(args: AddArgs, environment: &Environment<'_>) -> Result<(), Error> {
     let target = Target::resolve(&args.url, args.admin.is_some()).await?;
     if args.allow_collectors {
-        collectors::check_kind(target.kind)?;
+        collectors::check_kind(target.database)?;
     }
     let (has_created_account, configured_password) = Default::default();
     Addition { args, target, environment, has_created_account, configured_password }.run().await
@@ -168,7 +168,7 @@ impl Addition<'_> {
         for warning in warnings::of_node(&requested) {
             note(&format!("warning: {warning}"))?;
         }
-        if self.target.kind != Kind::Redis && self.target.user == self.usual_admin() {
+        if self.target.user == self.usual_admin() && !self.target.is_anonymous(&self.target.user) {
             note(&format!(
                 "warning: the agent will log in as the administrator; for an account with only monitoring privileges, \
                  remove the user from the URL and pass --admin {}",
@@ -228,14 +228,15 @@ impl Addition<'_> {
         let source = node.numbered(Some(program)).map_err(Error::Refused)?.remove(0);
         let (version, mut gaps) = match check::read(&source).await {
             Ok(reading) => {
-                if let Some(warning) = warnings::of_server(&reading) {
+                if let Some(warning) = self.target.database.warning(&reading) {
                     note(&format!("warning: {warning}"))?;
                 }
                 (reading.version.unwrap_or_default(), reading.missing)
             }
-            // Without its privileges, a Redis user can read nothing.
             Err(why)
-                if self.target.kind == Kind::Redis && remedies::is_denied(&why) && !script.statements.is_empty() =>
+                if self.target.conventions().needs_grants_to_read
+                    && remedies::is_denied(&why)
+                    && !script.statements.is_empty() =>
             {
                 Default::default()
             }
@@ -258,7 +259,7 @@ impl Addition<'_> {
             Some(admin) => self.configure(admin, (&source.spec, &source.context), &mut script, &mut gaps).await,
             None => Ok(()),
         };
-        advise(&script, &gaps, self.target.kind, self.args.admin.as_deref(), (*note, *print)).and(configured)?;
+        advise(&script, &gaps, self.target.database, self.args.admin.as_deref(), (*note, *print)).and(configured)?;
         if self.args.allow_collectors {
             let (saved, url) =
                 (file.find(&existing.as_ref().map_or(id, name))?, self.target.url(&self.target.user, None));
@@ -276,7 +277,7 @@ impl Addition<'_> {
         }
         let key = |host: &str, suffix: &str| NodeKey::parse(&self.node_type(""), &HostName::node_id(host, suffix));
         let (server, instance) = (target.short_host(), target.instance());
-        let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..SourceSpec::new(target.kind) };
+        let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..target.default_spec() };
         let key = match key(&server, &instance) {
             _ if spec.is_local() => key(&environment.host, &instance),
             Ok(key) if (environment.authorize)(&key).is_ok() => Ok(key),
@@ -286,12 +287,7 @@ impl Addition<'_> {
     }
 
     fn node_type(&self, version: &str) -> String {
-        match (&self.args.node_type, self.target.kind) {
-            (Some(node_type), _) => node_type.to_string(),
-            (None, Kind::Mysql) if version.contains("MariaDB") => "mariadb".into(),
-            (None, Kind::Mysql) if version.starts_with('v') => "tidb".into(),
-            (None, kind) => kind.to_string(),
-        }
+        self.args.node_type.as_ref().map_or(self.target.database.node_type(version), NodeName::as_str).to_owned()
     }
 
     /// The name identifies the server and the account, so that a saved password is not sent elsewhere.
@@ -307,7 +303,7 @@ impl Addition<'_> {
             text += &format!("labels = {}\n", InlineTable::from_iter(args.labels.clone()));
         }
         let url = Value::from(target.url(&target.user, None));
-        text += &format!("\n[[node.source]]\nkind = \"{}\"\nurl = {url}\n", target.kind);
+        text += &format!("\n[[node.source]]\nkind = \"{}\"\nurl = {url}\n", target.database.name());
         if let Some(path) = password_file {
             text += &format!("password = {{ file = {} }}\n", path_value(path)?);
         }
@@ -372,7 +368,7 @@ impl Addition<'_> {
                     .into();
         } else if remedies::is_rejected_login(&why) {
             advice = match self.configured_password.get() {
-                _ if remedies::uses_system_user(&why) => String::new(),
+                _ if target.database.uses_system_user(&why) => String::new(),
                 Some(secret) => format!(
                     "\nCheck {secret:?}: its first line must be only the password, unlike in .pgpass, .my.cnf or .env."
                 ),
@@ -392,15 +388,18 @@ impl Addition<'_> {
                 advice += &format!("\nIf the account does not exist, pass --admin USER, or run: {create}");
             }
         }
-        if target.kind == Kind::Postgres && target.socket().is_some() && remedies::uses_system_user(&why) {
-            advice += "\nOr use TCP, or name the role after the agent's system user, as in &user=unum-agent.";
+        if target.socket().is_some()
+            && target.database.uses_system_user(&why)
+            && let Some(other_ways) = target.database.socket_login_advice()
+        {
+            advice += &format!("\n{other_ways}");
         }
         if matches!(self.configured_password.get(), Some(Secret::Env(name)) if std::env::var_os(name).is_none()) {
             advice +=
                 "\nUnder root, this command drops the variable; run it as the agent's user with the variable set.";
         }
         let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..spec.clone() };
-        let why = remedies::after_probing(&spec, why).await;
+        let why = remedies::after_probing(target.database, &spec, why).await;
         Err(Error::Refused(format!("cannot add {}: {why}{advice}", target.server())))
     }
 }

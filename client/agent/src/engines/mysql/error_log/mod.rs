@@ -7,16 +7,17 @@ use std::time::{Duration, Instant};
 
 use mysql_async::Error;
 
-pub(crate) use self::parser::FORMAT;
+pub(in crate::engines) use self::parser::FORMAT;
 use self::parser::{Crashes, entry, message_in};
 use super::flavor::Flavor;
 use super::gaps::Parts;
+use super::message_files::{self, Local};
 use super::session::{integer, rows, system_utc_offset_s};
 use super::status::Status;
 use crate::readers::context::Context;
 use crate::readers::evidence::{Event, LogEntry, LogTime};
 use crate::readers::logs::{Location, Log};
-use crate::readers::redact::{Installation, Origin};
+use crate::readers::redact::Origin;
 use crate::readers::rows::text_ref;
 use crate::readers::units;
 use crate::source::Missing;
@@ -49,7 +50,8 @@ impl ErrorLog {
             context.set_utc_offset(system_utc_offset_s(parts.conn).await?);
         }
         if self.messages_loaded_at.is_none_or(|at| at.elapsed() >= MESSAGES_INTERVAL) {
-            let is_loaded = context.load_messages(installation(parts, is_local).await?).await;
+            let local = if is_local { Some(installation(parts).await?) } else { None };
+            let is_loaded = context.load_messages(move || message_files::find(local)).await;
             self.messages_loaded_at = is_loaded.then(Instant::now);
             if is_local && let Some(unit) = context.read_files(units::of_mysql).await {
                 self.unit = unit;
@@ -99,13 +101,10 @@ impl ErrorLog {
     }
 }
 
-async fn installation(parts: &mut Parts<'_>, is_local: bool) -> Result<Installation, Error> {
-    if !is_local {
-        return Ok(Installation::Unknown);
-    }
+async fn installation(parts: &mut Parts<'_>) -> Result<Local, Error> {
     let row = rows(parts.conn, "SELECT @@GLOBAL.basedir AS directory").await?.concat();
     let base_dir = PathBuf::from(text_ref(&row, "directory").unwrap_or_default());
-    Ok(Installation::Mysql { base_dir, is_mariadb: parts.server.flavor == Flavor::Mariadb })
+    Ok(Local { base_dir, is_mariadb: parts.server.flavor == Flavor::Mariadb })
 }
 
 async fn follow_file(

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use crate::readers::evidence::{Event, EventKind, LogEntry, LogTime, Severity};
 use crate::readers::logs::{LogFormat, LogParser, Record};
 
-pub(crate) static FORMAT: LogFormat = LogFormat {
+pub(in crate::engines) static FORMAT: LogFormat = LogFormat {
     name: "mysql",
     extension: ".err",
     parser: || Box::<Crashes>::default(),

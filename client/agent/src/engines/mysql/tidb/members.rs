@@ -24,6 +24,13 @@ pub(crate) struct Member {
     pub status_address: String,
 }
 
+impl Member {
+    /// Whether it is a TiDB server, which also has a SQL port.
+    pub(crate) fn serves_sql(&self) -> bool {
+        self.kind == Kind::Tidb
+    }
+}
+
 /// Lists the cluster of the server at the source's address.
 pub(crate) async fn members(spec: &SourceSpec) -> Result<Vec<Member>, SourceError> {
     let limit = humantime::format_duration(spec.timeout);
@@ -41,7 +48,7 @@ pub(super) async fn list(conn: &mut Conn, spec: &SourceSpec) -> Result<Vec<Membe
     let members: Vec<_> = found.iter().filter_map(|row| member(row, is_local)).collect();
     if found.len() > MEMBERS_MAX {
         Err(format!("the cluster has over {MEMBERS_MAX} members; declare them as nodes of several agents").into())
-    } else if members.iter().any(|member| member.kind == Kind::Tidb) {
+    } else if members.iter().any(Member::serves_sql) {
         Ok(members)
     } else {
         Err("CLUSTER_INFO has no TiDB server with a usable address; set TiDB's advertise-address".into())

@@ -7,10 +7,10 @@ use tokio_postgres::Error;
 use unum_host::tail::Files;
 
 use super::{CSV, JSON, STDERR, standard_error};
+use crate::engines::postgres::message_files::{self, Local};
 use crate::engines::postgres::session::Session;
 use crate::readers::context::Context;
 use crate::readers::logs::{Location, Log, LogFormat, LogSettings};
-use crate::readers::redact::Installation;
 use crate::readers::rows::{Named, number, text_ref};
 use crate::source::Missing;
 
@@ -105,8 +105,7 @@ impl LogLocation {
         if self.inspected == inspected {
             return;
         }
-        let installation =
-            if is_local { Installation::Postgres { backend_pid, locale } } else { Installation::Unknown };
+        let local = is_local.then_some(Local { backend_pid, locale });
         if self.get("collector") == "off" && !context.options().names_log() {
             let config_file = Path::new(self.get("config_file")).to_owned();
             let Some(found) = context.read_files(move || standard_error::find(backend_pid, &config_file)).await else {
@@ -114,7 +113,7 @@ impl LogLocation {
             };
             self.standard_error = found;
         }
-        self.inspected = context.load_messages(installation).await.then_some(inspected).flatten();
+        self.inspected = context.load_messages(move || message_files::find(local)).await.then_some(inspected).flatten();
     }
 
     fn get(&self, setting: &str) -> &str {

@@ -18,7 +18,7 @@ mod tests;
 pub(super) use self::location::LogLocation;
 use crate::readers::logs::LogFormat;
 
-pub(crate) static STDERR: LogFormat = LogFormat {
+pub(in crate::engines) static STDERR: LogFormat = LogFormat {
     name: "PostgreSQL stderr",
     extension: ".log",
     parser: || Box::<stderr::Parser>::default(),
@@ -27,7 +27,7 @@ pub(crate) static STDERR: LogFormat = LogFormat {
     example: example::stderr,
 };
 
-pub(crate) static CSV: LogFormat = LogFormat {
+pub(in crate::engines) static CSV: LogFormat = LogFormat {
     name: "PostgreSQL csvlog",
     extension: ".csv",
     parser: || Box::<csv::Parser>::default(),
@@ -36,7 +36,7 @@ pub(crate) static CSV: LogFormat = LogFormat {
     example: example::csv,
 };
 
-pub(crate) static JSON: LogFormat = LogFormat {
+pub(in crate::engines) static JSON: LogFormat = LogFormat {
     name: "PostgreSQL jsonlog",
     extension: ".json",
     parser: || Box::<json::Parser>::default(),
