@@ -177,9 +177,9 @@ async fn mariadb_is_encrypted_once_it_offers_usable_tls() -> Result<()> {
     monitor.expect("SELECT state FROM cluster_sources", "ok").await;
     let aborted =
         "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'ABORTED_CONNECTS'";
-    let before = server.query(aborted)?;
+    let before: u32 = server.query(aborted)?.trim().parse()?;
     check(&url, "tables = []").unwrap();
-    assert_eq!(server.query(aborted)?, before, "finding out about TLS abandons no connection");
+    assert_eq!(server.query(aborted)?.trim().parse(), Ok(before + 1), "only the check for TLS abandons a connection");
 
     let certificate = format!("--ssl-cert={}", server.path("data/server.crt"));
     let key = format!("--ssl-key={}", server.path("data/server.key"));

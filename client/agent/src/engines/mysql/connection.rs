@@ -3,25 +3,17 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
-use std::time::Duration;
 
 use futures::FutureExt;
 use mysql_async::{Conn, DriverError, Error, IoError, Opts, OptsBuilder};
 use tokio::sync::Mutex;
-use tokio::time::timeout;
-use tokio_util::task::AbortOnDropHandle;
 
-use super::relay::Relay;
 use super::url;
 use crate::source::{Cause, SourceError, SourceSpec};
 
-/// How long to wait for a server to close a connection. The next login may need its slot.
-const CLOSE_TIME_MAX: Duration = Duration::from_millis(500);
-
-/// What is known about TLS at a host and port.
+/// What is known about a host and port at which TLS has failed.
 #[derive(Clone, Copy)]
 enum Tls {
-    Works,
     /// With the number of consecutive logins that the server has rejected.
     Unavailable(u64),
     /// Like `Unavailable`, but no login has finished since the check.
@@ -60,27 +52,21 @@ pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, SourceError> {
     }
     let known = SERVERS.lock().await.get(&address).copied();
     let tries_tls = match known {
-        Some(Tls::Works) => true,
+        None => true,
         Some(Tls::JustChecked(_)) => false,
         // The lack of TLS may be the reason for rejections, so check again at growing intervals.
-        Some(Tls::Unavailable(rejections)) if !rejections.is_power_of_two() => false,
-        _ if !Relay::is_possible().await => true,
-        _ => {
-            let has_tls = has_tls(opts.clone(), &address).await?;
-            // A slow server may leave no time for the second login.
-            let tls = if has_tls { Tls::Works } else { Tls::JustChecked(rejections(known)) };
-            SERVERS.lock().await.insert(address.clone(), tls);
-            has_tls
-        }
+        Some(Tls::Unavailable(rejections)) => rejections.is_power_of_two(),
     };
     if tries_tls {
         match log_in(opts.clone()).await? {
             Err(error) if is_tls_failure(&error) => tracing::debug!(%error, "cannot use TLS"),
             conn => {
-                SERVERS.lock().await.insert(address, Tls::Works);
+                SERVERS.lock().await.remove(&address);
                 return Ok(conn?);
             }
         }
+        // A slow server may leave no time for the second login.
+        SERVERS.lock().await.insert(address.clone(), Tls::JustChecked(rejections(known)));
     }
     let conn = log_in(opts.ssl_opts(None)).await?;
     let mut known = SERVERS.lock().await;
@@ -91,27 +77,6 @@ pub(super) async fn connect(spec: &SourceSpec) -> Result<Conn, SourceError> {
         Err(_) => {}
     }
     Ok(conn?)
-}
-
-/// Logs in and out, with TLS if the greeting offers it. Returns whether TLS has worked.
-async fn has_tls(opts: OptsBuilder, (host, port): &(String, u16)) -> Result<bool, SourceError> {
-    let mut relay = Relay::open(host, *port).await.map_err(Error::from)?;
-    let (uses_tls, own) = (relay.may_offer_tls, relay.address().map_err(Error::from)?);
-    let opts = if uses_tls { opts } else { opts.ssl_opts(None) };
-    // The task's result keeps the port bound. The driver reports the relay's errors as a broken connection.
-    let mut relaying = AbortOnDropHandle::new(tokio::spawn(async move { (relay.serve().await, relay) }));
-    let outcome = match log_in(opts.ip_or_hostname(own.ip().to_string()).tcp_port(own.port())).await? {
-        Ok(conn) => conn.disconnect().await.map(|()| uses_tls),
-        Err(error) if uses_tls && is_tls_failure(&error) => {
-            tracing::debug!(%error, "cannot use TLS");
-            Ok(false)
-        }
-        Err(error) => Err(error),
-    };
-    if timeout(CLOSE_TIME_MAX, &mut relaying).await.is_err() {
-        tracing::debug!("the server keeps a connection open after the logout");
-    }
-    Ok(outcome?)
 }
 
 /// Logs in without TLS, as another client may. `None` if the URL requires TLS, or does not use it anyway.

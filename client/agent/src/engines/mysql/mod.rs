@@ -34,7 +34,6 @@ mod prepared;
 mod process_list;
 mod provider;
 mod refusals;
-mod relay;
 mod remedies;
 mod replication;
 mod sequences;
