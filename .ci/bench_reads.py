@@ -26,6 +26,7 @@ QUERIES = {
 }
 # Its time is the cost of a request and a read barrier, which DuckDB does not have.
 EMPTY_QUERY = "SELECT COUNT(*) AS n FROM config_changes"
+NODES_MIN = 200
 RUNS = 15
 LIVE_PAUSE_SECONDS, RESTING_PAUSE_SECONDS = 0.5, 0.02
 MEAN_RATIO_MAX, RATIO_MAX = 1, 2
