@@ -265,11 +265,11 @@ test('a user sees only the granted table', async () => {
   const limited = await logIn('bob');
   await limited.go('tables');
   await sees(limited.panel('All tables'), '1 of 1 table', 'idle');
-  const options = limited.page.waitForResponse((reply) =>
-    Boolean(reply.request().postData()?.includes('table_options')),
-  );
+  const options = limited.page.waitForRequest((request) => Boolean(request.postData()?.includes('table_options')));
   await limited.go('tables/calls');
-  assert.deepEqual(((await (await options).json()) as { rows: unknown }).rows, []);
+  // Chromium does not always keep a response's body, so repeat the page's query.
+  const { sql } = (await options).postDataJSON() as { sql: string };
+  assert.deepEqual(await limited.query(sql), []);
   await sees(limited.panel('Rows'), 'Not permitted');
   assert.equal(await limited.panel('Options').count(), 0);
   await limited.go('tables/queues');
