@@ -1,0 +1,158 @@
+//! Creates a replica's services, and starts their background tasks.
+
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use tokio::runtime::Handle;
+use unum_common::disk::DiskSpace;
+use unum_common::runtime::run_on;
+use unum_common::tasks::TaskGroup;
+use unum_proto::pki::tls::PresentedCertificate;
+use unum_raft::Group;
+use unum_storage::DataDir;
+
+use super::Addresses;
+use crate::config::Options;
+use crate::config::settings::{Settings, go_together, would_take};
+use crate::frontend::grpc::Services;
+use crate::frontend::revocations::Revocations;
+use crate::service::audit::AuditLog;
+use crate::service::audit::sink::AuditSink;
+use crate::service::auth::certificate_renewal;
+use crate::service::auth::enrollment::EnrolmentService;
+use crate::service::auth::login::LogInService;
+use crate::service::cluster::admin::AdminService;
+use crate::service::cluster::backup::BackupService;
+use crate::service::cluster::upgrade::UpgradeService;
+use crate::service::history::HistoryService;
+use crate::service::ingest::IngestService;
+use crate::service::maintenance::{defrag, health, liveness, narrowing, node_gc, past_gc, table_gc, upload_gc};
+use crate::service::mutation::replica_settings::LocalReplica;
+use crate::service::node_config::ConfigService;
+use crate::service::query::{QueryService, Threads};
+use crate::service::query_registry::QueryRegistry;
+use crate::service::watch::live::LiveQueries;
+use crate::service::{pace, rollout, rules};
+
+/// What the services and the servers are built on.
+pub(super) struct Context<'a> {
+    pub(super) options: &'a Options,
+    pub(super) addresses: Addresses,
+    pub(super) data_dir: &'a DataDir,
+    pub(super) disk: &'a DiskSpace,
+    pub(super) group: &'a Group,
+    pub(super) raft_thread: Handle,
+    pub(super) tasks: &'a TaskGroup,
+}
+
+pub(super) struct Started {
+    pub(super) services: Services,
+    pub(super) live: LiveQueries,
+    pub(super) logs: (QueryRegistry, AuditLog),
+}
+
+impl Context<'_> {
+    pub(super) async fn start_services(&self, threads: Threads, settings: Settings) -> anyhow::Result<Started> {
+        let Self { options, disk, group, tasks, .. } = *self;
+        let history = self.open_history().await?;
+        self.maintain_certificates();
+        self.maintain_catalog();
+        history.start(tasks);
+
+        let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
+        // Few batches are in flight, so the write rate would fall with the time that they wait behind clients' tasks.
+        tasks.spawn("ingest", run_on(self.raft_thread.clone(), run_ingest));
+
+        let audit = self.open_audit_log()?;
+        let logs = (QueryRegistry::new(group.replica(), options.tunables.query_log.clone()), audit.clone());
+        let own = LocalReplica { node: options.own_node(), would_take, go_together };
+        let limits = options.tunables.sql.clone();
+        let query = QueryService::new(group.clone(), own, limits, logs.clone(), threads, history.clone());
+        tasks.spawn("queries", query.oversee());
+        let (live, hub) = LiveQueries::new(query.clone(), tasks.stopping());
+        tasks.spawn_graceful("live queries", hub);
+        let guards = rollout::Rounds::default();
+        tasks.spawn("rollout guard", rollout::run(group.clone(), query.clone(), guards.clone()));
+        rules::start_evaluation(tasks, group, query.clone(), history.clone(), guards);
+
+        let admin = AdminService::new(group.clone(), audit.clone());
+        self.monitor_peers_and_load(&admin, &ingest, settings);
+        let upgrades = UpgradeService::new(group.clone(), audit.clone(), self.data_dir.initial_level()?);
+        tasks.spawn("initial feature level", upgrades.clone().initialize());
+        let config = ConfigService::new(group.clone());
+        tasks.spawn("isolation", config.isolation.clone().run(group.clone()));
+        let revocations = Revocations::of(group.clone());
+        tasks.spawn("revocations", revocations.clone().run());
+        let services = Services {
+            group: group.clone(),
+            ingest,
+            query,
+            admin,
+            upgrades,
+            backups: BackupService::new(group.clone(), options.data_dir.clone()).with_history(history.clone()),
+            history,
+            config,
+            log_ins: LogInService::new(group.clone(), audit.clone(), options.certificates.clone()),
+            enrolments: Arc::new(EnrolmentService::new(group.clone(), audit, options.certificates.clone())),
+            revocations,
+        };
+        Ok(Started { services, live, logs })
+    }
+
+    async fn open_history(&self) -> anyhow::Result<HistoryService> {
+        let Self { options, disk, group, .. } = *self;
+        let (key, reserve) = (self.data_dir.store_key().cloned(), options.tunables.disk_reserve_bytes.clone());
+        let history = HistoryService::open(group.clone(), &options.data_dir, key, reserve, disk.clone()).await;
+        let mut history = history.context("cannot open the history directory")?;
+        history.hides_schemas = options.file.hides_history_schemas();
+        Ok(history)
+    }
+
+    fn open_audit_log(&self) -> anyhow::Result<AuditLog> {
+        let copy = self.options.audit_copy.as_deref().map(|target| {
+            AuditSink::open(target).with_context(|| format!("cannot open the audit log destination {target}"))
+        });
+        Ok(AuditLog::new(copy.transpose()?))
+    }
+
+    fn maintain_certificates(&self) {
+        let Some(certificates) = self.options.certificates.clone() else { return };
+        let state = self.group.state_reader();
+        certificates
+            .refuse(move |PresentedCertificate { who, made_at_us }| state.newest().is_revoked(who, *made_at_us));
+        self.tasks.spawn("certificate renewal", certificate_renewal::run(certificates.clone()));
+        self.tasks.spawn("certificates", unum_sdk::keep_up(certificates));
+    }
+
+    fn maintain_catalog(&self) {
+        let Self { options, disk, group, tasks, .. } = *self;
+        let tunables = &options.tunables;
+        tasks.spawn("disk space", disk.clone().watch());
+        tasks.spawn("disk use", defrag::run(group.clone(), disk.clone(), tunables.disk_spare_bytes.clone()));
+        tasks.spawn("liveness", liveness::run(group.clone(), disk.clone()));
+        let certificates = options.certificates.clone();
+        tasks.spawn("health", health::run(group.clone(), disk.clone(), tunables.limits.clone(), certificates));
+        tasks.spawn("unfinished", upload_gc::run(group.clone()));
+        tasks.spawn("reaper", node_gc::run(group.clone(), tunables.reap_after.clone()));
+        tasks.spawn("pruner", past_gc::run(group.clone(), tunables.limits.clone(), tunables.reap_after.clone()));
+        tasks.spawn("replica reaper", node_gc::run_for_replicas(group.clone()));
+        tasks.spawn("ephemeral reaper", node_gc::run_for_ephemeral(group.clone(), disk.clone()));
+        tasks.spawn("sweep", table_gc::run(group.clone(), disk.clone(), tunables.unused_kept.clone()));
+        tasks.spawn("narrowing", narrowing::run(group.clone(), disk.clone()));
+    }
+
+    /// Both run on Raft's thread, where an overload of the clients' runtime does not delay them.
+    fn monitor_peers_and_load(&self, admin: &AdminService, ingest: &IngestService, settings: Settings) {
+        let Self { options, group, tasks, .. } = *self;
+        let (heartbeat, certificates) = (options.consensus.timing.heartbeat_interval, options.certificates.clone());
+        let monitor = admin.peers.clone().run(group.clone(), self.addresses.clients, heartbeat, certificates);
+        tasks.spawn("peer monitor", run_on(self.raft_thread.clone(), monitor));
+        let inputs = pace::Inputs {
+            pushes: ingest.delays(),
+            clients: Handle::current(),
+            peers: admin.peers.clone(),
+            pace_max: Box::new(move || settings.pace_max()),
+        };
+        tasks.spawn("pace", run_on(self.raft_thread.clone(), pace::run(group.clone(), inputs)));
+    }
+}
