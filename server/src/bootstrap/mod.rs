@@ -102,7 +102,7 @@ async fn wait_for_bootstrap(
     options: &Options,
     founders: &BTreeMap<ReplicaId, String>,
     data_dir: &mut DataDir,
-    Waiting { clients, peers, mysql, http, telemetry, told }: Waiting<'_>,
+    Waiting { clients, peers, mysql, http, telemetry, told: announce }: Waiting<'_>,
 ) -> anyhow::Result<(Identity, Vec<KnownMember>)> {
     let id = options.id;
     if !founders.contains_key(&id) {
@@ -139,7 +139,7 @@ async fn wait_for_bootstrap(
     tasks.spawn_graceful("HTTP", http::serve_founder(listener, serving, metrics, trusted, tasks.stopping()));
     let (client_addr, peer_addr, http_addr) = (clients.addr(), peers.addr(), http.addr());
     tracing::info!(%client_addr, %peer_addr, %http_addr, "{}", founder.waiting_message());
-    told(founder.waiting_message());
+    announce(founder.waiting_message());
     let group = tokio::select! {
         group = founder.group() => group?,
         why = tasks.died() => bail!(why),

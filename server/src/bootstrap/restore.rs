@@ -196,31 +196,32 @@ fn peer_address(address: &str) -> String {
 /// # Errors
 /// When none can be read.
 pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow::Result<Survey> {
-    let (mut found, mut told, mut was_secured) = (Vec::new(), String::new(), false);
+    let (mut found, mut summary, mut was_secured) = (Vec::new(), String::new(), false);
     for path in directories {
         match inspect(path, key_file).await {
             Ok(directory) => {
                 was_secured |= directory.is_secured;
                 let Identity { cluster_id: cluster, replica, .. } = directory.identity;
-                writeln!(told, "{}: replica {replica} of cluster {cluster}\n{}", path.display(), directory.report)?;
+                writeln!(summary, "{}: replica {replica} of cluster {cluster}\n{}", path.display(), directory.report)?;
                 found.push((path.clone(), cluster, directory));
             }
-            Err(error) => writeln!(told, "{}: {error:#}", path.display())?,
+            Err(error) => writeln!(summary, "{}: {error:#}", path.display())?,
         }
     }
     let clusters: BTreeSet<ClusterId> = found.iter().map(|(_, cluster, _)| *cluster).collect();
     if clusters.len() > 1 {
         // Logs of different clusters cannot be compared.
         write!(
-            told,
+            summary,
             "the directories belong to different clusters; specify directories from one cluster to recover it"
         )?;
-        return Ok(Survey { told, best: None, was_secured });
+        return Ok(Survey { told: summary, best: None, was_secured });
     }
     let best = found.into_iter().max_by_key(|(_, _, directory)| directory.last);
-    let (best, _, directory) = best.with_context(|| format!("no directory could be examined:\n{}", told.trim_end()))?;
-    write!(told, "most up-to-date directory: {}", best.display())?;
-    Ok(Survey { told, best: Some(directory), was_secured })
+    let (best, _, directory) =
+        best.with_context(|| format!("no directory could be examined:\n{}", summary.trim_end()))?;
+    write!(summary, "most up-to-date directory: {}", best.display())?;
+    Ok(Survey { told: summary, best: Some(directory), was_secured })
 }
 
 /// The result of inspecting data directories for recovery.

@@ -44,7 +44,7 @@ pub struct Secured {
 
 enum State {
     /// The TLS handshake is in progress, so no application data can pass.
-    Shows(Box<PendingHandshake>),
+    Handshaking(Box<PendingHandshake>),
     Open(Stream),
     Refused,
 }
@@ -63,7 +63,7 @@ pub(super) type HandshakeTurn = oneshot::Sender<()>;
 impl std::fmt::Debug for State {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Shows(_) => "Shows",
+            Self::Handshaking(_) => "Handshaking",
             Self::Open(_) => "Open",
             Self::Refused => "Refused",
         })
@@ -79,9 +79,9 @@ pub struct IssuedAt(pub i64);
 pub struct Caller {
     at: TcpConnectInfo,
     /// Set before the first request, unless the client authenticates by password.
-    shown: Arc<OnceLock<Principal>>,
+    principal: Arc<OnceLock<Principal>>,
     /// The issue time of the client's certificate.
-    made_at: Arc<OnceLock<IssuedAt>>,
+    issued_at: Arc<OnceLock<IssuedAt>>,
     /// The kinds of caller allowed. The peer port admits only replicas.
     callers: Callers,
     revocations: Revocations,
@@ -91,12 +91,12 @@ impl Caller {
     /// Attaches the caller's address and principal to a request. A request without a principal is unauthenticated.
     pub fn attach_caller<B>(mut request: Request<B>) -> Request<B> {
         let extensions = request.extensions_mut();
-        if let Some(Self { at, shown, made_at, .. }) = extensions.remove::<Self>() {
+        if let Some(Self { at, principal, issued_at, .. }) = extensions.remove::<Self>() {
             extensions.insert(at);
-            if let Some(made_at) = made_at.get() {
-                extensions.insert(*made_at);
+            if let Some(issued_at) = issued_at.get() {
+                extensions.insert(*issued_at);
             }
-            if let Some(who) = shown.get() {
+            if let Some(who) = principal.get() {
                 extensions.insert(who.clone());
             }
         }
@@ -113,7 +113,7 @@ impl Secured {
         revocations: &Revocations,
     ) -> Self {
         let (at, revocations) = (connection.connect_info(), revocations.clone());
-        let caller = Caller { at, shown: Arc::default(), made_at: Arc::default(), callers, revocations };
+        let caller = Caller { at, principal: Arc::default(), issued_at: Arc::default(), callers, revocations };
         let state = match certificates {
             None => {
                 caller.is(Principal::Anybody);
@@ -122,7 +122,7 @@ impl Secured {
             Some(certificates) => match certificates.accept(callers, connection) {
                 Some(accept) => {
                     let until = Box::pin(tokio::time::sleep(HANDSHAKE_TIMEOUT));
-                    State::Shows(Box::new(PendingHandshake {
+                    State::Handshaking(Box::new(PendingHandshake {
                         accept: accept.into_fallible(),
                         until,
                         naming: certificates.naming(),
@@ -138,7 +138,7 @@ impl Secured {
 
     /// Keeps `turns` until the handshake has ended.
     pub(super) fn holding(mut self, turns: Vec<HandshakeTurn>) -> Self {
-        if let State::Shows(handshake) = &mut self.state {
+        if let State::Handshaking(handshake) = &mut self.state {
             handshake.turns = turns;
         }
         self
@@ -146,16 +146,16 @@ impl Secured {
 
     /// Drives the handshake and returns the stream once it completes.
     fn open(&mut self, context: &mut Context<'_>) -> Poll<Result<Pin<&mut Stream>>> {
-        if let State::Shows(shows) = &mut self.state {
-            let PendingHandshake { accept, until, naming, .. } = shows.as_mut();
-            let shown = match Pin::new(accept).poll(context) {
+        if let State::Handshaking(handshake) = &mut self.state {
+            let PendingHandshake { accept, until, naming, .. } = handshake.as_mut();
+            let accepted = match Pin::new(accept).poll(context) {
                 Poll::Pending => {
                     ready!(until.as_mut().poll(context));
                     Err(Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))
                 }
-                Poll::Ready(shown) => shown.map_err(close_rejected),
+                Poll::Ready(accepted) => accepted.map_err(close_rejected),
             };
-            match shown.and_then(|stream| Ok((self.caller.take(&stream, naming)?, stream))) {
+            match accepted.and_then(|stream| Ok((self.caller.take(&stream, naming)?, stream))) {
                 Ok(((), stream)) => self.state = State::Open(Either::Right(Box::new(stream))),
                 Err(error) => {
                     self.state = State::Refused;
@@ -166,7 +166,7 @@ impl Secured {
         }
         match &mut self.state {
             State::Open(stream) => Poll::Ready(Ok(Pin::new(stream))),
-            State::Shows(_) | State::Refused => Poll::Ready(Err(ErrorKind::NotConnected.into())),
+            State::Handshaking(_) | State::Refused => Poll::Ready(Err(ErrorKind::NotConnected.into())),
         }
     }
 }
@@ -207,7 +207,7 @@ pub(super) async fn secure(
     revocations: &Revocations,
 ) -> Result<(TlsStream<Connection>, Option<Principal>)> {
     let (at, callers, revocations) = (connection.connect_info(), Callers::All, revocations.clone());
-    let caller = Caller { at, shown: Arc::default(), made_at: Arc::default(), callers, revocations };
+    let caller = Caller { at, principal: Arc::default(), issued_at: Arc::default(), callers, revocations };
     let accept = certificates.accept_without_protocol(connection).ok_or(ErrorKind::NotConnected)?;
     let late = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out");
     let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, accept.into_fallible())
@@ -216,7 +216,7 @@ pub(super) async fn secure(
         .map_err(close_rejected)
         .inspect_err(log_handshake_failure)?;
     caller.take(&stream, &certificates.naming())?;
-    Ok((stream, caller.shown.get().cloned()))
+    Ok((stream, caller.principal.get().cloned()))
 }
 
 impl Caller {
@@ -224,17 +224,17 @@ impl Caller {
     fn take(&self, stream: &TlsStream<Connection>, naming: &IdentityMap) -> Result<()> {
         // Password clients present no certificate. On the peer port, the handshake has already rejected them.
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let shown = naming.shown(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
-        let Some(PresentedCertificate { who, made_at_us }) = shown.first().cloned() else { return Ok(()) };
+        let presented = naming.shown(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
+        let Some(PresentedCertificate { who, made_at_us }) = presented.first().cloned() else { return Ok(()) };
         let validity = naming.validity(chain).map_err(|invalid| Error::other(invalid.to_string()))?;
-        let believes = |one: &PresentedCertificate| {
+        let is_valid = |one: &PresentedCertificate| {
             self.revocations.check_and_track(&one.who, one.made_at_us, validity, stream.get_ref().0.close_handle())
         };
         // Do not short-circuit: each certificate must be tracked for later revocation.
-        let is_believed = !shown.iter().map(believes).collect::<Vec<_>>().contains(&false);
-        if is_believed {
+        let is_trusted = !presented.iter().map(is_valid).collect::<Vec<_>>().contains(&false);
+        if is_trusted {
             // This is set only once, so it cannot fail.
-            let _ = self.made_at.set(IssuedAt(made_at_us));
+            let _ = self.issued_at.set(IssuedAt(made_at_us));
             self.is(Principal::Known(who));
         } else if self.callers == Callers::Replicas {
             return Err(Error::other(format!("the certificate of {who} was revoked")));
@@ -253,7 +253,7 @@ impl Caller {
 
     fn is(&self, who: Principal) {
         // This is set only once, so it cannot fail.
-        let _ = self.shown.set(who);
+        let _ = self.principal.set(who);
     }
 
     fn refused(&self, error: &Error) {
@@ -302,7 +302,7 @@ impl AsyncWrite for Secured {
         match &mut self.state {
             State::Open(stream) => Pin::new(stream).poll_shutdown(context),
             // Dropping the connection closes it.
-            State::Shows(_) | State::Refused => Poll::Ready(Ok(())),
+            State::Handshaking(_) | State::Refused => Poll::Ready(Ok(())),
         }
     }
 }

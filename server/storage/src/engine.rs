@@ -43,11 +43,11 @@ pub enum Error {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DefragStep {
     /// More data remains to be copied.
-    GoesOn,
+    InProgress,
     /// The new store has replaced the old one.
     Done,
     /// Defragmentation was abandoned; the old store stays active.
-    GivenUp,
+    Abandoned,
 }
 
 /// Ordered trees of raw keys and values.
@@ -70,7 +70,7 @@ pub trait Engine: Send + Sync + std::fmt::Debug + 'static {
     fn sync(&self) -> Result<(), Error>;
 
     /// Runs one defragmentation step, for engines that do not reclaim disk space: copies about `bytes` to a new store,
-    /// which replaces this one when complete. A failure while copying is reported as `DefragStep::GivenUp`, not as an error.
+    /// which replaces this one when complete. A failure while copying is reported as `DefragStep::Abandoned`, not as an error.
     fn write_anew(&self, bytes: usize) -> Result<DefragStep, Error>;
 
     /// The disk space in use.

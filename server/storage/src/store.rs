@@ -93,9 +93,9 @@ impl Shared {
         }
         // Copy faster than new data arrives, or the copy would never finish.
         let is_done = match engine.write_anew(COPIED_BYTES.max(2 * written))? {
-            DefragStep::GoesOn => return Ok(true),
+            DefragStep::InProgress => return Ok(true),
             DefragStep::Done => true,
-            DefragStep::GivenUp => false,
+            DefragStep::Abandoned => false,
         };
         for waits in self.defrag_waiters().drain(..) {
             // The caller may have been cancelled.
@@ -238,11 +238,11 @@ fn log_failure(result: Result<(), Error>) {
 fn run(engine: &dyn Engine, mut jobs: mpsc::Receiver<Job>, shared: &Shared) {
     let mut failed: Option<Error> = None;
     let mut pending = Vec::with_capacity(WRITES_PER_SYNC_MAX);
-    let (mut writes_anew, mut written_bytes, mut unsynced_bytes) = (false, 0, 0);
-    while next(&mut jobs, &mut pending, !writes_anew || failed.is_some()) {
+    let (mut is_defragmenting, mut written_bytes, mut unsynced_bytes) = (false, 0, 0);
+    while next(&mut jobs, &mut pending, !is_defragmenting || failed.is_some()) {
         if failed.is_none() {
             match shared.write_anew(engine, written_bytes) {
-                Ok(goes_on) => writes_anew = goes_on,
+                Ok(in_progress) => is_defragmenting = in_progress,
                 Err(error) => failed = Some(error),
             }
         }

@@ -34,11 +34,11 @@ impl WriteLatency {
     /// The longest group commit since the previous call, including one still in progress.
     pub(crate) fn take_longest(&self) -> Option<Duration> {
         let ended = self.longest.swap(0, Ordering::Relaxed).checked_sub(1);
-        let goes_on = match self.began.load(Ordering::Relaxed) {
+        let in_progress = match self.began.load(Ordering::Relaxed) {
             0 => None,
             began => Some(self.now().saturating_sub(began)),
         };
-        ended.max(goes_on).map(Duration::from_millis)
+        ended.max(in_progress).map(Duration::from_millis)
     }
 }
 

@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 impl Group {
     /// Logs leader and reachability changes and updates their alarms. Never returns.
     pub(crate) async fn observe(self) {
-        let mut told = LoggedState { silent_after: self.unreachable_after(), ..LoggedState::default() };
+        let mut logged = LoggedState { silent_after: self.unreachable_after(), ..LoggedState::default() };
         let mut leaders = self.leadership_changes.clone();
         loop {
             tokio::select! {
@@ -29,13 +29,13 @@ impl Group {
                     std::future::pending().await
                 },
                 () = ticker::next(POLL_INTERVAL) => {
-                    told.track_unreachable(&self.raft.metrics().borrow_watched());
-                    self.alarms.set(AlarmKind::Silent, told.silent.iter().map(|id| u64::from(*id)));
-                    self.alarms.set(AlarmKind::NoLeader, told.leaderless_seconds(self.reachable_leader().is_some()));
+                    logged.track_unreachable(&self.raft.metrics().borrow_watched());
+                    self.alarms.set(AlarmKind::Silent, logged.silent.iter().map(|id| u64::from(*id)));
+                    self.alarms.set(AlarmKind::NoLeader, logged.leaderless_seconds(self.reachable_leader().is_some()));
                 }
             }
             let now = Leadership::current(&self.raft);
-            told.of_leader(now.leader_id, now.term);
+            logged.track_leader(now.leader_id, now.term);
         }
     }
 }
@@ -46,7 +46,7 @@ struct LoggedState {
     leader: Option<ReplicaId>,
     silent_after: Duration,
     /// When contact with a leader was lost.
-    led_by_nobody_since: Option<Instant>,
+    leaderless_since: Option<Instant>,
     /// When this replica became leader.
     leads_since: Option<Instant>,
     silent: BTreeSet<ReplicaId>,
@@ -54,7 +54,7 @@ struct LoggedState {
 
 impl LoggedState {
     /// Logs a new leader. Elections without a winner are not logged.
-    fn of_leader(&mut self, leader: Option<ReplicaId>, term: u64) {
+    fn track_leader(&mut self, leader: Option<ReplicaId>, term: u64) {
         let Some(leader) = leader.filter(|leader| Some(*leader) != self.leader) else { return };
         let before = self.leader.replace(leader).map_or("unknown".to_owned(), |id| format!("replica {id}"));
         metrics::counter!("unum_leader_changes_total").increment(1);
@@ -64,11 +64,11 @@ impl LoggedState {
     /// The seconds without a leader, once that has lasted longer than a normal election.
     fn leaderless_seconds(&mut self, has_leader: bool) -> Option<u64> {
         if has_leader {
-            self.led_by_nobody_since = None;
+            self.leaderless_since = None;
             return None;
         }
-        let for_so_long = self.led_by_nobody_since.get_or_insert_with(Instant::now).elapsed();
-        (for_so_long >= self.silent_after).then_some(for_so_long.as_secs())
+        let leaderless_for = self.leaderless_since.get_or_insert_with(Instant::now).elapsed();
+        (leaderless_for >= self.silent_after).then_some(leaderless_for.as_secs())
     }
 
     /// Tracks unreachable members. Only the leader has the heartbeat replies needed for this.

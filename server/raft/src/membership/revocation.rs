@@ -46,5 +46,5 @@ impl Group {
 async fn depends_on(certificates: Certificates, voter: Member, id: ReplicaId) -> Option<bool> {
     let chain = async { certificates.chain_of(voter.id, TcpStream::connect(&voter.addr).await?).await };
     let chain = tokio::time::timeout(HANDSHAKE_TIMEOUT, chain).await.ok()?.ok()?;
-    Some(chain.iter().any(|shown| shown.who == Who::Replica(id)))
+    Some(chain.iter().any(|presented| presented.who == Who::Replica(id)))
 }

@@ -46,11 +46,11 @@ pub(crate) struct Roster {
 }
 
 impl Roster {
-    /// Creates the roster of replica `me`. `told` is used only if the log has no membership yet.
-    pub(crate) fn new(raft: Raft, me: ReplicaId, told: Vec<Member>) -> Self {
+    /// Creates the roster of replica `me`. `known_members` is used only if the log has no membership yet.
+    pub(crate) fn new(raft: Raft, me: ReplicaId, known_members: Vec<Member>) -> Self {
         let roster = Self { raft, me, vouched: Arc::default(), stranger: Arc::default() };
         if roster.members().is_empty() {
-            roster.vouch(told);
+            roster.vouch(known_members);
         }
         roster
     }

@@ -349,8 +349,8 @@ impl Peers {
     /// Whether any peer recently reported that this replica must stop.
     pub fn is_doubted(&self) -> bool {
         let doubted = *self.doubted.lock();
-        let told = self.words.borrow().values().map(|(_, at)| *at).max();
-        doubted.max(told).is_some_and(|at| at.elapsed() < EVICTION_POLL_DURATION)
+        let reported = self.words.borrow().values().map(|(_, at)| *at).max();
+        doubted.max(reported).is_some_and(|at| at.elapsed() < EVICTION_POLL_DURATION)
     }
 
     /// Stops this replica once `needed` of the `others` send eviction notices with the same reason. For `LeftBehind`,

@@ -48,7 +48,7 @@ enum Next {
     /// Copying is in progress.
     Copied(Box<Defragmenter>),
     /// A mirrored write failed. The next step reports the failure.
-    GivenUp,
+    Abandoned,
 }
 
 impl SledEngine {
@@ -124,7 +124,7 @@ impl Engine for SledEngine {
         if let Next::Copied(new) = &*next
             && let Err(error) = new.follow(tree, &writes)
         {
-            give_up(std::mem::replace(&mut next, Next::GivenUp), &error);
+            give_up(std::mem::replace(&mut next, Next::Abandoned), &error);
         }
         drop(next);
         self.current.load().write(tree, writes)
@@ -137,20 +137,20 @@ impl Engine for SledEngine {
     fn write_anew(&self, bytes: usize) -> Result<DefragStep, Error> {
         let mut next = self.successor();
         let mut new = match std::mem::take(&mut *next) {
-            Next::GivenUp => return Ok(DefragStep::GivenUp),
+            Next::Abandoned => return Ok(DefragStep::Abandoned),
             Next::Copied(new) => new,
             Next::None => match current::next(&self.dir).and_then(Defragmenter::begin) {
                 Ok(new) => Box::new(new),
                 Err(error) => {
                     give_up(Next::None, &error);
-                    return Ok(DefragStep::GivenUp);
+                    return Ok(DefragStep::Abandoned);
                 }
             },
         };
         match self.copy(&mut new, bytes) {
             Ok(true) => {
                 *next = Next::Copied(new);
-                Ok(DefragStep::GoesOn)
+                Ok(DefragStep::InProgress)
             }
             Ok(false) => {
                 // A failure here is fatal: a restart could pick either store, and the next write would make them
@@ -161,7 +161,7 @@ impl Engine for SledEngine {
             }
             Err(error) => {
                 give_up(Next::Copied(new), &error);
-                Ok(DefragStep::GivenUp)
+                Ok(DefragStep::Abandoned)
             }
         }
     }

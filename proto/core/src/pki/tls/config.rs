@@ -15,15 +15,15 @@ use crate::model::AuthorityId;
 /// The ALPN protocol ID of HTTP/2.
 const HTTP2: &[u8] = b"h2";
 
-/// Builds the TLS client configuration, with `shown` as the optional client certificate chain and key.
+/// Builds the TLS client configuration, with `presented` as the optional client certificate chain and key.
 pub(super) fn client_config(
     verifier: &Arc<ServerVerifier>,
-    shown: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
+    presented: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
 ) -> Result<ClientConfig, Error> {
     let provider = without_costly_key_exchange(&verifier.provider);
     let client = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
     let client = client.dangerous().with_custom_certificate_verifier(Arc::clone(verifier) as _);
-    let mut client = match shown {
+    let mut client = match presented {
         Some((chain, key)) => client.with_client_auth_cert(chain, key)?,
         None => client.with_no_client_auth(),
     };

@@ -118,10 +118,10 @@ impl Loaded {
             let clients = authority(CLIENTS_AUTHORITY_FILE)?;
             clients_authority = Some(text(CLIENTS_AUTHORITY_FILE)?);
             // Send the CA certificate too, because an enrolling client knows only its fingerprint.
-            let mut shown = chain.clone();
-            shown.extend(replicas_authority.into_iter().take(1));
+            let mut presented = chain.clone();
+            presented.extend(replicas_authority.into_iter().take(1));
             let of = |others| (Arc::clone(&naming), *id, &replicas, others);
-            let server = |others| server_config(&provider, of(others), shown.clone(), key()?).map_err(wrong);
+            let server = |others| server_config(&provider, of(others), presented.clone(), key()?).map_err(wrong);
             servers = Some((server(None)?, server(Some(&clients))?));
             signs = Some((chain.clone().into(), provider.key_provider.load_private_key(key()?).map_err(wrong)?));
             for signs_for in [IssuerKind::Replicas, IssuerKind::Clients] {
@@ -139,8 +139,8 @@ impl Loaded {
             IdentityMap::Rules(..) => defects::of_chain(&path, &chain, servers.is_some().then_some(&verifier)),
         };
         let verifier = Arc::new(verifier);
-        let shown = if own.is_some() { Some((chain, key()?)) } else { None };
-        let client = client_config(&verifier, shown).map_err(wrong)?;
+        let presented = if own.is_some() { Some((chain, key()?)) } else { None };
+        let client = client_config(&verifier, presented).map_err(wrong)?;
         Ok(Self {
             own: own.map(Arc::new),
             client: Arc::new(client),

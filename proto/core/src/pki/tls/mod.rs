@@ -188,12 +188,12 @@ impl Certificates {
     pub fn read_again(&self) -> Result<(), Invalid> {
         let (new, own) = (Loaded::read(&self.dir, self.presents_certificate)?, self.held().own);
         if !new.verifier.naming.are_same(new.own.as_deref(), own.as_deref()) {
-            let shown = |own: Option<Arc<Identity>>| own.map_or("no identity".to_owned(), |own| own.to_string());
+            let described = |own: Option<Arc<Identity>>| own.map_or("no identity".to_owned(), |own| own.to_string());
             let what = format!(
                 "the identity of the certificate in {} changed from {} to {}",
                 self.dir.display(),
-                shown(own),
-                shown(new.own)
+                described(own),
+                described(new.own)
             );
             return Err(Invalid::new(what, "restart to use the new identity"));
         }
@@ -249,9 +249,9 @@ impl Certificates {
                 _ => error,
             }
         })?;
-        let shown = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
-        self.refuse_revoked(&shown)?;
-        match (to, shown.first()) {
+        let presented = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
+        self.refuse_revoked(&presented)?;
+        match (to, presented.first()) {
             (Some(to), Some(PresentedCertificate { who: Who::Replica(other), .. })) if *other != to => {
                 Err(io::Error::other(format!("expected replica {to} at this address, but found replica {other}")))
             }
@@ -268,12 +268,14 @@ impl Certificates {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        Ok(self.server_identities(&self.connect(Some(to), socket).await?).shown)
+        Ok(self.server_identities(&self.connect(Some(to), socket).await?).presented)
     }
 
-    fn refuse_revoked(&self, shown: &[PresentedCertificate]) -> io::Result<()> {
-        let is_revoked = |shown: &&PresentedCertificate| self.revoked.get().is_some_and(|Revoked(says)| says(shown));
-        match shown.iter().find(is_revoked) {
+    fn refuse_revoked(&self, presented: &[PresentedCertificate]) -> io::Result<()> {
+        let is_revoked = |presented: &&PresentedCertificate| {
+            self.revoked.get().is_some_and(|Revoked(is_listed)| is_listed(presented))
+        };
+        match presented.iter().find(is_revoked) {
             Some(PresentedCertificate { who, .. }) => Err(io::Error::other(format!(
                 "the server's certificate chain contains a certificate of {who} that was revoked"
             ))),
@@ -283,8 +285,8 @@ impl Certificates {
 
     /// Captures the server's identities for later revocation checks.
     pub(crate) fn server_identities<S>(&self, stream: &client::TlsStream<S>) -> PeerTrust {
-        let shown = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
-        PeerTrust { certificates: self.clone(), shown, checked_at: Instant::now() }
+        let presented = self.naming().named(stream.get_ref().1.peer_certificates().unwrap_or_default());
+        PeerTrust { certificates: self.clone(), presented, checked_at: Instant::now() }
     }
 
     /// Installs the revocation check for server certificates. Only the first call has an effect.
@@ -324,7 +326,7 @@ impl Certificates {
 #[derive(Debug)]
 pub(crate) struct PeerTrust {
     certificates: Certificates,
-    shown: Vec<PresentedCertificate>,
+    presented: Vec<PresentedCertificate>,
     checked_at: Instant,
 }
 
@@ -335,7 +337,7 @@ impl PeerTrust {
             return Ok(());
         }
         self.checked_at = Instant::now();
-        self.certificates.refuse_revoked(&self.shown)
+        self.certificates.refuse_revoked(&self.presented)
     }
 }
 

@@ -18,7 +18,11 @@ use super::identity_map::IdentityMap;
 use crate::model::{AuthorityId, Who};
 
 /// Returns a certificate's identity, checking that it belongs to `authority` if one is given.
-fn shown(naming: &IdentityMap, certificate: &CertificateDer<'_>, authority: Option<AuthorityId>) -> Result<Who, Error> {
+fn checked_identity(
+    naming: &IdentityMap,
+    certificate: &CertificateDer<'_>,
+    authority: Option<AuthorityId>,
+) -> Result<Who, Error> {
     let identity = naming.identity_of(certificate).map_err(|invalid| refused(invalid.to_string()))?;
     match authority.filter(|authority| *authority != identity.authority) {
         None => Ok(identity.who),
@@ -57,7 +61,7 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let who = shown(&self.naming, end_entity, Some(self.authority))?;
+        let who = checked_identity(&self.naming, end_entity, Some(self.authority))?;
         if !intermediates.is_empty() && !self.naming.may_be_signed_for(&who) {
             return Err(refused(format!("the certificate of {who} must be signed directly by the CA")));
         }
@@ -106,12 +110,12 @@ pub(super) enum TrustStore {
 }
 
 impl TrustStore {
-    fn roots(&self, shown: &[CertificateDer<'_>]) -> Result<Arc<RootCertStore>, Error> {
+    fn roots(&self, presented: &[CertificateDer<'_>]) -> Result<Arc<RootCertStore>, Error> {
         let known = match self {
             Self::Roots(roots) => return Ok(Arc::clone(roots)),
             Self::Fingerprint(known) => known,
         };
-        let found = shown.iter().find(|certificate| fingerprint(certificate) == *known);
+        let found = presented.iter().find(|certificate| fingerprint(certificate) == *known);
         let found = found.ok_or_else(|| refused("the token belongs to another cluster".to_owned()))?;
         let mut roots = RootCertStore::empty();
         roots.add(found.clone().into_owned())?;
@@ -139,7 +143,7 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let who = shown(&self.naming, end_entity, self.authority)?;
+        let who = checked_identity(&self.naming, end_entity, self.authority)?;
         if !matches!(who, Who::Replica(_)) {
             return Err(refused(format!("the server presented the certificate of {who}, which is not a replica")));
         }
