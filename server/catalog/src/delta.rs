@@ -33,7 +33,7 @@ impl Deltas {
     }
 
     pub(super) fn from_stored(stored: stored::PushDeltas) -> Result<Self, String> {
-        let tables = TableDelta::decode_owned(stored.tables).map_err(|invalid| invalid.to_string())?;
+        let tables = TableDelta::decode_all(&stored.tables).map_err(|invalid| invalid.to_string())?;
         Ok(Self { tables, growth_bytes_max: stored.growth_bytes_max })
     }
 }

@@ -8,6 +8,7 @@ use miniz_oxide::deflate::core::{
 };
 use prost::Message;
 
+use super::recent_columns::column_name;
 use crate::model::limits::PUSH_BYTES_MAX;
 use crate::model::{Invalid, TableDelta, TableName};
 use crate::wire;
@@ -57,33 +58,9 @@ impl TryFrom<wire::TableDelta> for TableDelta {
 
     fn try_from(wire: wire::TableDelta) -> Result<Self, Invalid> {
         let wire::TableDelta { table, base_revision, base_rows, collected_at_us, operations, columns } = wire;
-        let columns = columns.into_iter().map(|column| Ok((column.name.parse()?, column.values)));
+        let columns = columns.into_iter().map(|column| Ok((column_name(column.name.as_bytes())?, column.values)));
         let columns = columns.collect::<Result<_, Invalid>>()?;
         Ok(Self { table: TableName::of_push(&table)?, base_revision, base_rows, collected_at_us, operations, columns })
-    }
-}
-
-impl TableDelta {
-    /// Encodes deltas as a `TableDeltas` message, which is how the Raft log stores them.
-    pub fn encode_all(deltas: &[Self]) -> Vec<u8> {
-        wire::TableDeltas { deltas: deltas.iter().map(Into::into).collect() }.encode_to_vec()
-    }
-
-    /// Reads what [`TableDelta::encode_all`] wrote.
-    ///
-    /// # Errors
-    /// If the bytes are not such a message, or have an invalid name.
-    pub fn decode_all(bytes: &[u8]) -> Result<Vec<Self>, Invalid> {
-        Self::decode_owned(bytes.to_vec())
-    }
-
-    /// [`TableDelta::decode_all`] without a copy of the input.
-    #[doc(hidden)]
-    pub fn decode_owned(bytes: Vec<u8>) -> Result<Vec<Self>, Invalid> {
-        // From a slice, prost would allocate each bytes field twice.
-        let message = wire::TableDeltas::decode(Bytes::from(bytes));
-        let message = message.map_err(|error| Invalid::new(error.to_string(), "expected a TableDeltas message"))?;
-        message.deltas.into_iter().map(Self::try_from).collect()
     }
 }
 

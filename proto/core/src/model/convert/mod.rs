@@ -5,10 +5,12 @@
 mod admin;
 mod config;
 mod delta;
+mod delta_log;
 mod instance;
 mod kill;
 pub(super) mod parts;
 mod query;
+mod recent_columns;
 #[cfg(feature = "full")]
 mod stored;
 #[cfg(feature = "full")]

@@ -51,7 +51,7 @@ impl<'a> Operations<'a> {
             column_count: delta.columns.len(),
             is_used: vec![false; base_rows],
             cursor: 0,
-            changed: Vec::new(),
+            changed: Vec::with_capacity(delta.columns.len()),
             is_in_place: true,
         })
     }
@@ -81,6 +81,7 @@ impl<'a> Operations<'a> {
         Ok(Some(Operation::Update { source, columns: &self.changed }))
     }
 
+    #[inline]
     fn number(&mut self) -> Result<u64, PatchError> {
         read_varint(&mut self.rest).ok_or(TRUNCATED)
     }

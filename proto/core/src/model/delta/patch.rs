@@ -7,6 +7,9 @@ use crate::model::limits::ROW_BYTES_MAX;
 use crate::model::value_codec::{NULL, read_value, write_value};
 use crate::model::{ColumnName, PackedRows, PackedRowsBuilder, RowRef, ValueRef};
 
+/// Enough for a typical row.
+const ROW_BYTES_RESERVED: usize = 1024;
+
 /// The table that a delta is applied to.
 pub trait PatchTarget {
     /// The position of a column in the stored rows, or `None` if a delta may not change it.
@@ -34,13 +37,15 @@ impl TableDelta {
     /// a row or table over the limits.
     pub fn apply(&self, base: &PackedRows, target: &impl PatchTarget) -> Result<Patched, PatchError> {
         let mut operations = Operations::new(self, base.len())?;
-        let columns = self.columns.iter().map(|(name, values)| Some((target.position(name)?, &values[..])));
         let mut patcher = Patcher {
-            columns: columns.collect::<Option<_>>().ok_or(Mismatch)?,
+            columns: Vec::with_capacity(self.columns.len()),
             rows: PackedRowsBuilder::sized_like(base),
-            changed: Vec::new(),
-            encoded: Vec::new(),
+            changed: Vec::with_capacity(self.columns.len()),
+            encoded: Vec::with_capacity(ROW_BYTES_RESERVED),
         };
+        for (name, values) in &self.columns {
+            patcher.columns.push((target.position(name).ok_or(Mismatch)?, values));
+        }
         while let Some(operation) = operations.read()? {
             match operation {
                 Operation::Copy(rows) => patcher.rows.push_rows(base, rows),
