@@ -257,6 +257,19 @@ async fn cached_plan_uses_current_rows_columns_and_session() {
     assert_eq!(fixture.answer(all).await.unwrap().unwrap().batches[0].num_columns(), before + 1);
 }
 
+#[tokio::test]
+async fn cached_top_rows_ignore_the_threshold_of_the_previous_execution() {
+    let mut fixture = Fixture::new(LIMITS);
+    for (amounts, top, is_cached) in [([7_i64, 9, 8], "9\n8\n", false), ([2, 1, 3], "3\n2\n", true)] {
+        let stock = Table::new("stock", &[("amount", DataType::Int64, "")]).unwrap();
+        let stock = amounts.into_iter().fold(stock, |stock, amount| stock.row([amount.into()]));
+        fixture.push("app", "shop", stock.snapshot());
+        let sql = "SELECT amount FROM cluster_stock ORDER BY amount DESC LIMIT 2";
+        let answer = fixture.answer_once(sql, &[]).await.unwrap().unwrap();
+        assert_eq!((answer.lines().as_str(), answer.was_kept), (top, is_cached));
+    }
+}
+
 /// A statement with parameters, their values, and the same statement with literals in their place.
 fn bound() -> Vec<(&'static str, Vec<Value>, &'static str)> {
     let text = |text: &str| Value::from(text);

@@ -142,7 +142,7 @@ pub(crate) fn calls(plan: &LogicalPlan, volatility: Volatility) -> Result<bool> 
 
 /// Operators that [`ExecutionPlan::reset_state`] can copy while the plan is in use. Others share results with their
 /// copies (scalar subqueries) or do not support reuse (recursive queries).
-const REUSABLE: [&str; 22] = [
+const REUSABLE: [&str; 23] = [
     "TableScan",
     "AggregateExec",
     "BoundedWindowAggExec",
@@ -161,6 +161,7 @@ const REUSABLE: [&str; 22] = [
     "ProjectionExec",
     "SilentExec",
     "SortExec",
+    "SortExec(TopK)",
     "SortMergeJoinExec",
     "SortPreservingMergeExec",
     "UnionExec",
