@@ -247,10 +247,19 @@ pub(crate) fn topics() -> impl Iterator<Item = Topic> {
             name,
             spellings: supported.flat_map(|head| head.words).copied().collect(),
             syntax: head.usage.replace("\\|", "|"),
-            description: head.about.replace("](#", "](SQL.md#").replace("](", " (docs/").replace(['[', '`'], ""),
+            description: plain_text(head.about),
             example: EXAMPLES.iter().copied().find(is_own),
         }
     })
+}
+
+/// Removes the marks of code from Markdown, and spells out its links.
+fn plain_text(markdown: &str) -> String {
+    let plain = |(index, part): (usize, &str)| match index % 2 {
+        0 => part.replace("](#", "](SQL.md#").replace("](", " (docs/").replace('[', ""),
+        _ => part.to_owned(),
+    };
+    markdown.split('`').enumerate().map(plain).collect()
 }
 
 /// Keywords that occur inside statements, excluding function names.
@@ -316,6 +325,11 @@ mod tests {
 
     use super::*;
     use crate::syntax::dialect::UnumDialect;
+
+    #[test]
+    fn help_keeps_the_brackets_in_code() {
+        assert_eq!(plain_text("Use `A [B]`. See [Views](VIEWS.md)."), "Use A [B]. See Views (docs/VIEWS.md).");
+    }
 
     #[test]
     fn example_of_every_statement_is_shown_and_parses() {
