@@ -84,11 +84,10 @@ impl Overload {
         probes.sent_at = Some(now);
         drop(probes);
         let shared = Arc::clone(&self.0);
-        let probe = async move {
+        self.0.runtime.spawn(async move {
+            run_queue::delay(&shared.runtime).await;
             *shared.probes.lock() = Probes { sent_at: None, last: Some((Instant::now(), now.elapsed())) };
-        };
-        // Spawn it from another thread, so that it joins the shared queue, as the tasks that Raft wakes do.
-        self.0.runtime.spawn_blocking(move || drop(tokio::spawn(probe)));
+        });
         last
     }
 }

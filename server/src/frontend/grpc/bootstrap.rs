@@ -23,6 +23,7 @@ use crate::frontend::listener::Listener;
 use crate::frontend::revocations::Revocations;
 use crate::frontend::tls::Caller;
 use crate::service::cluster::init::{Error, InitialMember};
+use crate::service::ingest::PushDelays;
 
 type Reply<T> = Result<tonic::Response<T>, Status>;
 
@@ -127,7 +128,8 @@ pub async fn serve_founder(
     founder: InitialMember,
     stop: CancellationToken,
 ) -> Result<(), tonic::transport::Error> {
-    let accepted = connections(listener, asks, founder.replica(), MemberAddresses::default(), Revocations::default());
+    let (members, revocations, delays) = (MemberAddresses::default(), Revocations::default(), PushDelays::default());
+    let accepted = connections(listener, asks, founder.replica(), members, revocations, delays);
     let waits = founder.clone();
     // Other methods become available after bootstrap, so return a retryable status.
     let not_yet = move |response: Response<Body>| match is_unimplemented(&response) {

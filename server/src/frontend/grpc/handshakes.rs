@@ -16,6 +16,7 @@ use unum_common::run_queue;
 
 use crate::frontend::connections::Connection;
 use crate::frontend::tls::HandshakeTurn;
+use crate::service::ingest::PushDelays;
 
 /// How many handshakes are in progress at once, and for how long each counts. However clients stall, 640 start per
 /// second. A turn also lasts until the tasks that wait at its end have run, so a busy replica admits fewer.
@@ -37,13 +38,16 @@ type Scope = Option<IpAddr>;
 
 /// The queues of handshakes that have not started. Clones share them, and the port's connection limit bounds them.
 #[derive(Debug, Clone)]
-pub(super) struct Handshakes(mpsc::UnboundedSender<(Scope, Waiter)>);
+pub(super) struct Handshakes {
+    queues: mpsc::UnboundedSender<(Scope, Waiter)>,
+    delays: PushDelays,
+}
 
 impl Handshakes {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(delays: PushDelays) -> Self {
         let (queues, arrivals) = mpsc::unbounded_channel();
         tokio::spawn(give_turns(arrivals));
-        Self(queues)
+        Self { queues, delays }
     }
 
     /// Waits until the handshake may start. Returns `None` if it has waited too long, or the client has given up.
@@ -62,10 +66,10 @@ impl Handshakes {
         until: Instant,
         is_abandoned: impl Fn() -> bool,
     ) -> Option<Vec<HandshakeTurn>> {
-        let mut turns = Vec::new();
+        let (began, mut turns) = (Instant::now(), Vec::new());
         for scope in [Some(address), None] {
             let (waiter, mut turn) = oneshot::channel();
-            self.0.send((scope, waiter)).ok()?;
+            self.queues.send((scope, waiter)).ok()?;
             loop {
                 let given = timeout(ABANDONED_INTERVAL, &mut turn).await;
                 if Instant::now() >= until || is_abandoned() {
@@ -74,6 +78,10 @@ impl Handshakes {
                 if let Ok(turn) = given {
                     turns.push(turn.ok()?);
                     break;
+                }
+                // Without a backlog, the cause is a host that stalls, and a higher pace would not help.
+                if run_queue::has_backlog(&Handle::current()) {
+                    self.delays.record_waiting_connection(began.elapsed());
                 }
             }
         }
@@ -141,7 +149,7 @@ mod tests {
 
     /// When each of these clients gets its turns, if they arrive in this order and all stall.
     async fn starts(hosts: impl Iterator<Item = u8>) -> Vec<Duration> {
-        let (handshakes, began) = (&Handshakes::new(), Instant::now());
+        let (handshakes, began) = (&Handshakes::new(PushDelays::default()), Instant::now());
         let client = |host: u8| async move {
             let turns = handshakes.wait(IpAddr::from([127, 0, 0, host]), began + WAIT_MAX, || false).await;
             (turns.unwrap(), began.elapsed())
@@ -167,8 +175,28 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn waiting_handshakes_count_as_delay_only_on_a_busy_replica() {
+        for is_busy in [false, true] {
+            // Nothing gives turns.
+            let (queues, _arrivals) = mpsc::unbounded_channel();
+            let handshakes = Handshakes { queues, delays: PushDelays::default() };
+            let (runtime, began) = (Handle::current(), Instant::now());
+            // It is asked just before the backlog is, so no task runs in between.
+            let is_abandoned = || {
+                let tasks = if is_busy { run_queue::BACKLOG_TASKS_MIN } else { 0 };
+                let fill = || (0..tasks).for_each(|_| drop(runtime.spawn(async {})));
+                std::thread::scope(|scope| drop(scope.spawn(fill)));
+                false
+            };
+            let waiting = handshakes.wait(IpAddr::from([127, 0, 0, 1]), began + WAIT_MAX, is_abandoned);
+            assert!(timeout(ABANDONED_INTERVAL * 3 / 2, waiting).await.is_err());
+            assert_eq!(handshakes.delays.take_mean(Duration::ZERO) >= ABANDONED_INTERVAL, is_busy);
+        }
+    }
+
+    #[tokio::test]
     async fn no_handshake_starts_after_its_time_limit() {
-        let (handshakes, (count, time)) = (Handshakes::new(), TURNS_OF_ADDRESS);
+        let (handshakes, (count, time)) = (Handshakes::new(PushDelays::default()), TURNS_OF_ADDRESS);
         let until = Instant::now() + time / 2;
         let turns = join_all((0..=count).map(|_| handshakes.wait(IpAddr::from([127, 0, 0, 1]), until, || false))).await;
         assert!(turns[count].is_none());
@@ -181,7 +209,7 @@ mod tests {
         client.write_all(&[0x16]).await.unwrap();
         let connections = Connections::new(socket, Bounds::of(8), MemberAddresses::default());
         let Accepted::Taken(connection) = connections.accept().await else { panic!("the port has free slots") };
-        let handshakes = Handshakes::new();
+        let handshakes = Handshakes::new(PushDelays::default());
         assert!(handshakes.admit(&connection).await.is_some());
 
         drop(client);

@@ -20,6 +20,7 @@ use crate::frontend::listener::Listener;
 use crate::frontend::revocations::Revocations;
 use crate::frontend::tls::Secured;
 use crate::frontend::wrong_protocol::{Opening, Protocol};
+use crate::service::ingest::PushDelays;
 
 /// The role of a gRPC port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +55,7 @@ pub(super) fn connections(
     replica: ReplicaId,
     members: MemberAddresses,
     revocations: Revocations,
+    delays: PushDelays,
 ) -> impl Stream<Item = Result<CoalescingStream<Secured>>> {
     let (callers, bounds) = match asks {
         PortRole::Peers => (Callers::Replicas, connection_limits::of_peers()),
@@ -66,7 +68,7 @@ pub(super) fn connections(
     let accepted = connections::taken(listener.connections(bounds, members), move |stream, why| {
         without_place.reject_over_limit(stream, &why);
     });
-    let handshakes = (asks == PortRole::Clients).then(Handshakes::new);
+    let handshakes = (asks == PortRole::Clients).then(|| Handshakes::new(delays));
     let secured = move |connection: Result<Connection>| {
         let (certificates, turned, revocations) = (certificates.clone(), turned.clone(), revocations.clone());
         let handshakes = handshakes.clone();

@@ -114,7 +114,8 @@ pub async fn serve_peers(
 ) -> Result<(), tonic::transport::Error> {
     let Services { group, ingest, query, admin, backups, history, revocations, .. } = services;
     let members = MemberAddresses::default();
-    let accepted = connections(listener, PortRole::Peers, group.replica(), members.clone(), revocations);
+    let accepted =
+        connections(listener, PortRole::Peers, group.replica(), members.clone(), revocations, ingest.delays());
     let cluster = ClusterHeader::new(group.cluster_id());
     let founding = BootstrapApi { asks: PortRole::Peers, group: Bootstrapped::Already(group.cluster_id()) };
     // Resolve members' addresses, so that they are recognized before their first message.
@@ -163,7 +164,8 @@ pub(crate) async fn serve_clients(
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let Services { group, ingest, query, admin, upgrades, backups, history, config, log_ins, enrolments, revocations } =
         services;
-    let accepted = connections(listener, PortRole::Clients, group.replica(), MemberAddresses::default(), revocations);
+    let members = MemberAddresses::default();
+    let accepted = connections(listener, PortRole::Clients, group.replica(), members, revocations, ingest.delays());
     let group_cluster = group.cluster_id();
     let founding = BootstrapApi { asks: PortRole::Clients, group: Bootstrapped::Already(group_cluster) };
     let sessions = SessionsServer::new(SessionsApi { service: KillService::new(group.clone()), stop: stop.clone() })

@@ -26,6 +26,11 @@ impl PushDelays {
         sum.time += time;
     }
 
+    /// Records a connection that is still waiting for its handshake. Its node's push has waited at least as long.
+    pub(crate) fn record_waiting_connection(&self, waited: Duration) {
+        self.record(1, waited);
+    }
+
     /// The mean time of a push in the `period` since the last call, or zero if fewer pushes would not shorten it.
     pub(crate) fn take_mean(&self, period: Duration) -> Duration {
         let Sum { pushes, time } = std::mem::take(&mut *self.0.lock());

@@ -26,7 +26,7 @@ use super::proposal::try_commit;
 /// The longest wait for the run queue to be measured. It is far above the delay that raises the pace.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The usual number of pushes per TTL.
+/// The usual number of pushes per TTL. Agents push more often, so the pace of a fleet of agents rises more slowly.
 const PUSHES_PER_TTL: f64 = 3.0;
 
 /// What the pace is derived from.
@@ -64,8 +64,9 @@ pub(crate) async fn run(group: Group, inputs: Inputs) {
         match controller.decide(pace, (inputs.pace_max)().into(), load, Instant::now()) {
             Decision::Raise(higher) => {
                 if set(&group, higher).await {
-                    tracing::warn!(pace = higher, delay = ?load.delay, "overloaded; asking nodes to push less often");
                     let state = group.state_reader().newest();
+                    let delay = load.delay;
+                    tracing::warn!(pace = state.pace(), ?delay, "overloaded; asking nodes to push less often");
                     let Ok(interval) = tokio::task::spawn_blocking(move || typical_interval(&state)).await else {
                         return;
                     };
