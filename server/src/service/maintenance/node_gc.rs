@@ -73,15 +73,18 @@ pub(crate) async fn run_for_ephemeral(group: Group, disk: DiskSpace) {
             accepts_pushes_since = Instant::now();
             continue;
         }
-        let is_abandoned = |state: &State, node: &Node| is_abandoned(state, node, accepts_pushes_since.elapsed());
-        let abandoned: Vec<NodeKey> = {
-            let state = group.state_reader().newest();
-            state.nodes.iter().filter(|(_, node)| is_abandoned(&state, node)).map(|(key, _)| key.clone()).collect()
-        };
+        let (state, could_push_for) = (group.state_reader().newest(), accepts_pushes_since.elapsed());
+        // Scan on a blocking thread, because there may be 100,000 nodes.
+        let abandoned = tokio::task::spawn_blocking(move || {
+            let abandoned = state.nodes.iter().filter(|(_, node)| is_abandoned(&state, node, could_push_for));
+            abandoned.map(|(key, _)| key.clone()).collect::<Vec<_>>()
+        });
+        let Ok(abandoned) = abandoned.await else { return };
         for key in abandoned {
             // The node may have pushed while those before it were removed.
             let state = group.state_reader().newest();
-            let epoch = state.nodes.get(&key).filter(|node| is_abandoned(&state, node)).map(|node| node.epoch);
+            let node = state.nodes.get(&key).filter(|node| is_abandoned(&state, node, could_push_for));
+            let epoch = node.map(|node| node.epoch);
             drop(state);
             if let Some(epoch) = epoch {
                 remove_abandoned(&group, &key, epoch).await;
