@@ -18,6 +18,7 @@ NODE = "real"
 CLIENTS = 6
 ALERT_SECONDS_MAX = 60
 QUERY_SECONDS_MAX = 10
+AGENT_INTERVAL_SECONDS = 5
 # An incident ends after its alert and the queries, or after this time without an alert.
 INCIDENT_SECONDS_MAX = 360
 NODE_MEMORY_MB_MAX, NODE_HISTORY_MB_MAX = 1.4, 2.5
@@ -66,6 +67,9 @@ class Application(Postgres):
 
 
 class Soak:
+    alert = "incident"
+    may_overload = False
+
     def __init__(self, binaries: str, port: int, nodes: int, incidents: int) -> None:
         self.application, self.port, self.nodes, self.count = Application(binaries, port + 1), port, nodes, incidents
         self.fleet_flags = f"--copies {COPIES}"
@@ -115,11 +119,14 @@ class Soak:
                 if self.has_ended.wait(1) or time.monotonic() > onset + INCIDENT_SECONDS_MAX:
                     return ["an incident had no alert"]
             print(f"Alert after {delays[0]:.0f} s", flush=True)
-            problems = [f"an alert took {delays[0]:.0f} s"] if delays[0] > ALERT_SECONDS_MAX else []
-            return problems + [problem for name, sql in QUERIES.items() if (problem := self.ask(name, sql))]
+            return self.judge_incident(delays[0])
+
+    def judge_incident(self, delay_s: float) -> list[str]:
+        problems = [f"an alert took {delay_s:.0f} s"] if delay_s > ALERT_SECONDS_MAX else []
+        return problems + [problem for name, sql in QUERIES.items() if (problem := self.ask(name, sql))]
 
     def delays_since(self, onset: float) -> list[float]:
-        own = (at for at, labels in self.alerts if (labels["alertname"], labels.get("node_id")) == ("incident", NODE))
+        own = (at for at, labels in self.alerts if (labels["alertname"], labels.get("node_id")) == (self.alert, NODE))
         return [at - onset for at in own if at > onset]
 
     def ask(self, name: str, sql: str) -> str | None:
@@ -145,3 +152,20 @@ class Soak:
         if self.nodes >= SIZED_NODES_MIN and history_mb > NODE_HISTORY_MB_MAX * self.nodes:
             problems.append(f"the history took more than {NODE_HISTORY_MB_MAX} MB per node")
         return problems if self.has_sealed else [*problems, "no block was sealed"]
+
+
+class OverloadedSoak(Soak):
+    """The fleet is too large for the machine, so the analysis may be late. An outage of writes must still raise its alert."""
+
+    alert = "writes_failing"
+    may_overload = True
+
+    def judge_incident(self, delay_s: float) -> list[str]:
+        pace = max(replica["unum_pace"] for replica in self.cluster.counters())
+        print(f"  The pace is {pace:.2f}", flush=True)
+        is_late = delay_s > ALERT_SECONDS_MAX + 3 * AGENT_INTERVAL_SECONDS * pace
+        return [f"an alert took {delay_s:.0f} s at a pace of {pace:.2f}"] if is_late else []
+
+    def judge(self, polls: list[list[dict[str, float]]], node_memory_mb: float) -> list[str]:
+        print(f"  Highest pace: {max(replica['unum_pace'] for poll in polls for replica in poll):.2f}")
+        return [problem for incident in self.incidents for problem in incident.result()]

@@ -27,6 +27,10 @@ impl Agent {
         Self { publisher, bases: None }
     }
 
+    pub(super) fn pace(&self) -> f64 {
+        self.publisher.pace()
+    }
+
     /// Pushes the replay step `turn`, which must directly follow the last step that was pushed successfully.
     pub(super) async fn push(&mut self, replay: &Replay, templates: &Templates, turn: Turn) -> Result<(), Error> {
         let collected_at_us = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros() as i64);

@@ -150,10 +150,17 @@ impl Node {
         self.count += 1;
         Ok(())
     }
+
+    fn pace(&self) -> f64 {
+        match &self.writer {
+            Writer::Unum(agent, _) => agent.pace(),
+            Writer::Postgres { .. } => 1.0,
+        }
+    }
 }
 
-/// Pushes each node's readings on a fixed schedule. With an interval of zero, `--clients` tasks push as fast as they
-/// can.
+/// Pushes each node's readings at its interval and the cluster's pace. With an interval of zero, `--clients` tasks push
+/// as fast as they can.
 async fn pushes(nodes: Vec<Node>, args: &BenchArgs, period: Period) -> Measured {
     let (recorder, interval) = (Recorder::new(period), args.interval);
     let count = if interval.is_zero() { args.clients.min(args.nodes) } else { args.nodes };
@@ -172,9 +179,10 @@ async fn pushes(nodes: Vec<Node>, args: &BenchArgs, period: Period) -> Measured 
                 }
                 let started = Instant::now();
                 recorder.add(started, share[index].write().await);
-                let missed = missed_turns(due.elapsed(), interval);
+                let gap = interval.mul_f64(share[index].pace());
+                let missed = missed_turns(due.elapsed(), gap);
                 recorder.skip(missed);
-                due += interval * (missed + 1);
+                due += gap * (missed + 1);
             }
         })
     };
