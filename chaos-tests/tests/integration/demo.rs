@@ -63,6 +63,27 @@ async fn demo_removes_its_directory_on_sigterm() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[test]
+#[ignore = "area tier"]
+fn failover_scenario_elects_another_leader_and_loses_no_push() -> anyhow::Result<()> {
+    let temporary = tempfile::tempdir()?;
+    let output = Command::new(binary("unumd")?)
+        .args(["demo", "--scenario", "failover", "--format", "csv"])
+        .args(["-e", "SELECT COUNT(*) AS programs FROM cluster_progress WHERE pushes > 10"])
+        .args(["-e", "SELECT id AS leader FROM replicas WHERE role = 'leader'"])
+        .env("TMPDIR", temporary.path())
+        .output()?;
+    let (stdout, stderr) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+    assert_eq!(output.status.code(), Some(0), "{stderr}");
+    let leader = stdout.strip_prefix("programs\n5\nleader\n").with_context(|| stdout.clone())?.trim();
+    let crashed = stderr.lines().find_map(|line| line.strip_prefix("Replica ")?.strip_suffix(", the leader, crashes."));
+    assert_ne!(crashed.with_context(|| stderr.clone())?, leader, "{stderr}");
+    assert_eq!(stderr.matches(" succeeded, 0 failed.").count(), 2, "{stderr}");
+    assert!(stderr.ends_with("Every read included all pushes that were acknowledged before it began.\n"), "{stderr}");
+    assert_eq!(std::fs::read_dir(temporary.path())?.count(), 0, "the temporary directory is not empty");
+    Ok(())
+}
+
 /// The text in the column `v` of each row.
 async fn values(client: &Client, sql: &str) -> anyhow::Result<Vec<String>> {
     let result = client.query(sql).await.with_context(|| sql.to_owned())?;

@@ -1,37 +1,37 @@
 //! `unumd demo`: three replicas, their web console and the SQL prompt in one process.
 //!
-//! The replicas are real. They use gRPC on automatically chosen loopback ports and sled in a temporary directory that
-//! is removed on exit. Each publishes this host's tables, and a small program publishes a table and a setting. A
-//! [`Scenario`] adds simulated databases.
+//! The replicas are real: they use gRPC and sled. Each publishes this host's tables, and a small program publishes a table
+//! and a setting. A [`Scenario`] adds other nodes.
 
 mod agent;
+mod cluster;
+mod failover;
 mod incident;
 mod program;
 mod simulation;
 
-use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
-use std::net::{Ipv4Addr, SocketAddr};
-use std::num::NonZeroU64;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use futures::FutureExt;
-use futures::future::try_join_all;
 use unum_host::{Program, signal};
-use unum_proto::model::ReplicaId;
 use unum_repl::{Format, Script};
 use unum_sdk::Client;
 
+use self::cluster::{Cluster, REPLICAS};
+use self::failover::Failover;
 use self::incident::Incident;
-use crate::config::{self, Entry, File, Flags, Options};
-use crate::replica::{Listeners, Replica};
 use crate::telemetry::Telemetry;
-
-const REPLICAS: u64 = 3;
 
 /// The replicas and the program.
 const NODES: u64 = REPLICAS + 1;
+
+const SUGGESTIONS: &str = "Try these statements:
+  SELECT node_id, name, depth, status FROM cluster_queues ORDER BY name;
+  SELECT id, cpu, process_memory FROM cluster_node_infos;
+  SET CONFIG web log.level = 'debug' WAIT;
+";
 
 /// How long the replicas may take to elect a leader and publish themselves, on a machine that is busy.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -42,6 +42,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 pub enum Scenario {
     /// Twelve databases with a bad setting, a slow statement, a blocking chain and an outage
     Incident,
+    /// Five programs push while the leader crashes and restarts, and every read is checked
+    Failover,
 }
 
 /// Starts the cluster, runs `statements` or the prompt, and stops it.
@@ -62,57 +64,51 @@ pub async fn run_scenario(
     // Install the signal handlers before creating the data directory, so that a signal cannot leave the directory
     // behind. At the prompt, Ctrl-C only cancels a query.
     let stop = if prompt { signal::stop_but_interrupt().boxed() } else { signal::stop().boxed() };
-    let dir = tempfile::Builder::new().prefix("unum-demo-").tempdir().context("cannot create a temporary directory")?;
-    let mut listeners = Vec::new();
-    for _ in 0..REPLICAS {
-        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        listeners.push(Listeners::bind(any, any, Some(any), any).await?);
-    }
-    let addresses = listeners.iter().map(|listener| listener.client_addr().to_string()).collect::<Vec<_>>();
-    let banner = format!("Console: http://{}/\nEndpoints: {}", listeners[0].http_addr(), addresses.join(","));
-    let peers = listeners.iter().map(|listener| listener.peer_addr().to_string());
-    let founders: BTreeMap<_, _> = (1..).map(ReplicaId::from).zip(peers).collect();
-    let entry = Entry::Founds { cluster_id: rand::random::<NonZeroU64>().into(), founders };
-    let mut starting = Vec::new();
-    for (listeners, id) in listeners.into_iter().zip(1..) {
-        // Unused, because the listeners are already bound.
-        let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let flags = Flags::new(ReplicaId::from(id), dir.path().join(id.to_string()), listen, listen);
-        let options = Options { entry: entry.clone(), ..config::build(flags, File::default())? };
-        starting.push(Replica::start(options, listeners, telemetry.clone(), program, &|_| {}));
-    }
-    // A starting replica waits for its peers, so all must start together.
-    let replicas = try_join_all(starting).await?;
-    let client = Client::connect(addresses.clone()).await?;
-    let node = self::program::start(&addresses)?;
-    let used = tokio::select! {
-        used = use_cluster(&client, &banner, scenario, statements, format) => used,
-        failed = futures::future::select_all(replicas.iter().map(|replica| Box::pin(replica.failed()))) => {
-            bail!("a replica failed: {}", failed.0)
+    let mut cluster = Cluster::start(telemetry, program).await?;
+    let endpoints = cluster.endpoints();
+    let client = Client::connect(&endpoints).await?;
+    let node = self::program::start(&endpoints)?;
+    let failover = (scenario == Some(Scenario::Failover)).then(|| Failover::start(&endpoints)).transpose()?;
+    let session = async {
+        wait_until_all_published(&client).await?;
+        // With -e, the cluster stops before anyone could open the console.
+        if statements.is_empty() {
+            print_status(&format!("Console: {}\nEndpoints: {}", cluster.console(), endpoints.join(",")));
         }
+        if let Some(failover) = &failover {
+            tokio::select! {
+                played = failover.play(&mut cluster) => played?,
+                // The prompt, where Ctrl-C only cancels a query, comes after the scenario.
+                interrupted = tokio::signal::ctrl_c() => return Ok(interrupted?),
+            }
+        }
+        tokio::select! {
+            used = use_cluster(&client, scenario, statements, format) => used,
+            error = cluster.failed() => Err(error),
+        }
+    };
+    let used = tokio::select! {
+        used = session => used,
         _ = stop => Ok(()),
     };
-    tokio::task::spawn_blocking(move || node.stop()).await?;
-    try_join_all(replicas.into_iter().map(Replica::stop_without_transfer)).await?;
-    dir.close().context("the temporary directory cannot be removed")?;
+    tokio::task::spawn_blocking(move || {
+        node.stop();
+        failover.into_iter().for_each(Failover::stop);
+    })
+    .await?;
+    cluster.stop().await?;
     used
 }
 
 async fn use_cluster(
     client: &Client,
-    banner: &str,
     scenario: Option<Scenario>,
     statements: &[String],
     format: Format,
 ) -> anyhow::Result<()> {
-    wait_until_all_published(client).await?;
-    // With -e, the cluster stops before anyone could open the console.
-    if statements.is_empty() {
-        print_status(banner);
-    }
     let incident = match scenario {
         Some(Scenario::Incident) => Some(Incident::prepare(client).await?),
-        None => None,
+        Some(Scenario::Failover) | None => None,
     };
     let mut out = std::io::stdout();
     let script = Script { format, bail: true, output: None, file: None };
@@ -122,12 +118,13 @@ async fn use_cluster(
         }
         unum_repl::run_script(client, &statements.join(";\n"), script, &mut out).await?;
     } else if std::io::stdin().is_terminal() {
+        print_status(SUGGESTIONS);
         tokio::select! {
             ended = unum_repl::run_interactive(client, format, true) => ended?,
             // Announcements would garble the prompt.
             () = play_forever(incident.as_ref(), |_| {}) => {}
         }
-    } else if incident.is_some() {
+    } else if scenario.is_some() {
         play_forever(incident.as_ref(), print_status).await;
     } else {
         // Reading can block indefinitely, and the replicas must run meanwhile.
@@ -157,7 +154,7 @@ async fn wait_until_all_published(client: &Client) -> anyhow::Result<()> {
     const PAUSE: Duration = Duration::from_millis(20);
     let all = async {
         loop {
-            let nodes = client.query("SELECT id FROM nodes").await;
+            let nodes = client.query("SELECT id FROM nodes WHERE node_type IN ('unum', 'web')").await;
             if nodes.is_ok_and(|nodes| nodes.row_count() as u64 == NODES) {
                 return;
             }

@@ -12,6 +12,7 @@ interface Replica {
   id: string;
   addr: string;
   role: string;
+  term: string;
   lag: string | null;
   status: string | null;
 }
@@ -34,7 +35,7 @@ export function Replicas() {
   // Stale reads work without a quorum, which is when this panel matters most.
   const replicas = useQuery<Replica>(
     sql`
-SELECT r.id, r.addr, r.role, r.lag, n.status
+SELECT r.id, r.addr, r.role, r.term, r.lag, n.status
 FROM replicas r LEFT JOIN nodes n ON n.node_type = 'unum' AND n.id = CONCAT('unum_', r.id)
 ORDER BY r.id`,
     { consistency: 'stale' },
@@ -42,10 +43,13 @@ ORDER BY r.id`,
   const alarms = useQuery<Alarm>(sql`SELECT replica, alarm, message FROM alarms ORDER BY replica, alarm`, {
     consistency: 'stale',
   });
+  // Each election starts a new term.
+  const term = replicas.answer?.rows[0]?.term;
+  const facts = [term && `Term ${term}`, alarms.answer?.rows.length === 0 && 'No alarms'];
   return (
     <Panel
       title="Unum replicas"
-      subtitle={alarms.answer?.rows.length === 0 && 'No alarms'}
+      subtitle={facts.filter(Boolean).join(' · ')}
       query={replicas}
       extras={[alarms]}
       note={useTime().isPast && 'Replica health has no history. This panel shows the present.'}
