@@ -8,7 +8,7 @@ use url::Host;
 use crate::engines::mysql::connection::connect;
 use crate::engines::mysql::session::rows;
 use crate::readers::rows::{Named, text_ref};
-use crate::source::{Cause, Kind, SourceError, SourceSpec};
+use crate::source::{Kind, SourceError, SourceSpec, within};
 
 /// A larger cluster needs several agents.
 pub(crate) const MEMBERS_MAX: usize = 1_000;
@@ -33,9 +33,7 @@ impl Member {
 
 /// Lists the cluster of the server at the source's address.
 pub(crate) async fn members(spec: &SourceSpec) -> Result<Vec<Member>, SourceError> {
-    let limit = humantime::format_duration(spec.timeout);
-    let late = |_| SourceError::new(Cause::Timeout, format!("no answer within {limit}"));
-    tokio::time::timeout(spec.timeout, async { list(&mut connect(spec).await?, spec).await }).await.map_err(late)?
+    within(spec.timeout, async { list(&mut connect(spec).await?, spec).await }).await
 }
 
 pub(super) async fn list(conn: &mut Conn, spec: &SourceSpec) -> Result<Vec<Member>, SourceError> {
