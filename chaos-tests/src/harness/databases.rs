@@ -182,6 +182,15 @@ impl Database {
 
     /// Starts the server on its existing data.
     pub async fn serve(&mut self, more: &[&str]) -> anyhow::Result<()> {
+        self.serve_with(&["-c", "shared_preload_libraries=pg_stat_statements"], more).await
+    }
+
+    /// Starts PostgreSQL with the libraries that its files name.
+    pub async fn serve_without_libraries(&mut self) -> anyhow::Result<()> {
+        self.serve_with(&[], &[]).await
+    }
+
+    async fn serve_with(&mut self, libraries: &[&str], more: &[&str]) -> anyhow::Result<()> {
         let (port, data, socket) = (self.port.to_string(), self.path("data"), self.path("socket"));
         let own: Vec<String> = match self.kind {
             Kind::Mariadb | Kind::Mysql => {
@@ -212,7 +221,7 @@ impl Database {
             Kind::Postgres => {
                 let listens =
                     ["-D", &data, "-p", &port, "-k", &self.dir.path().to_string_lossy(), "-F"].map(str::to_owned);
-                let loads = ["-c", "shared_preload_libraries=pg_stat_statements"].map(str::to_owned);
+                let loads = libraries.iter().map(|word| (*word).to_owned());
                 [format!("{}postgres", self.bin)].into_iter().chain(listens).chain(loads).collect()
             }
             Kind::Redis => {
@@ -227,10 +236,18 @@ impl Database {
         let args = if host::is_root() { &command[..] } else { &command[1..] };
         self.process = Some(Process::spawn(&PathBuf::from(program), args, &self.dir.path().join("log"))?);
         let alive = if self.kind == Kind::Redis { "PING" } else { "SELECT 1" };
-        let answers = until("the database answers", async || self.query(alive).ok().map(drop)).await;
-        answers.with_context(|| {
+        let answers = until("the database answers", async || match self.query(alive) {
+            Ok(_) => Some(Ok(())),
+            Err(_) => (!self.is_running()).then(|| Err(anyhow::anyhow!("the database has exited"))),
+        });
+        answers.await.flatten().with_context(|| {
             self.process.as_ref().map_or_else(String::new, |process| format!("database log: {}", process.log()))
         })
+    }
+
+    /// Whether the server's process exists, even if it does not answer.
+    pub fn is_running(&mut self) -> bool {
+        self.process.as_mut().is_some_and(|process| matches!(process.ended(), Ok(None)))
     }
 
     /// Kills the server with SIGKILL.
@@ -304,7 +321,10 @@ impl Database {
         match self.kind {
             Kind::Mariadb | Kind::Mysql => command.args(["-e", statement]),
             Kind::Postgres => command.args(["-c", statement]),
-            Kind::Redis => command.args(statement.split(' ')),
+            Kind::Redis => match statement.strip_suffix('"').and_then(|rest| rest.split_once(" \"")) {
+                Some((words, quoted)) => command.args(words.split(' ')).arg(quoted),
+                None => command.args(statement.split(' ')),
+            },
         };
         command
     }

@@ -72,6 +72,7 @@ pub const ALL: &[Trial] = &[
     rollouts::TRIAL,
     rollout_chaos::TRIAL,
     config::faults::TRIAL,
+    config::starts::TRIAL,
     config::sweep::TRIAL,
     config::crashes::TRIAL,
     config::harmless::TRIAL,

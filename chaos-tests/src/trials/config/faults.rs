@@ -15,6 +15,7 @@ macro_rules! fault {
         case!($tier 400 $name)
     }};
 }
+pub(super) use fault;
 
 const EVICTS: &str = "CONFIG SET maxmemory-policy allkeys-lru";
 const READ_ONLY: &str = "default_transaction_read_only = 'on'";

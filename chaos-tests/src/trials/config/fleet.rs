@@ -7,7 +7,6 @@ use anyhow::Context;
 use tokio::task::JoinSet;
 use unum_client::Client;
 
-use super::settings::changed_file;
 use crate::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary};
 use crate::harness::databases::{self, Database, Kind};
 use crate::harness::rollouts::{sample_quickly, until_rows, until_sampled};
@@ -31,6 +30,10 @@ const MYSQL_SETUP: &str = "CREATE SCHEMA app; USE app; CREATE USER app; GRANT SE
     CREATE TABLE t (id INT PRIMARY KEY, v INT);
     INSERT INTO t WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 500) SELECT n, 0 FROM s;
     ANALYZE TABLE t";
+
+/// Parts of the lines of Debian's files that concern the host's own servers, or that MySQL does not know.
+const NOT_PORTABLE: [&str; 9] =
+    [" /", "'/", "bind", "daemonize", "expire_logs_days", "include_dir", "port 6379", "port = 5432", "ssl = on"];
 
 /// The application's requests. Only the first one writes.
 pub(super) fn requests(kind: Kind) -> &'static [&'static str] {
@@ -65,11 +68,17 @@ pub(super) struct Layout {
     pub replicas: u64,
     /// Whether one client writes to all primaries in turn, and waits for their disks. Otherwise each has its own.
     pub is_sharded: bool,
+    /// Whether the servers are Debian's, with its configuration files. MySQL gets MariaDB's file.
+    pub is_packaged: bool,
 }
 
 impl Layout {
     pub(super) fn of(kind: Kind, primaries: usize, standbys: usize) -> Self {
-        Self { kind, primaries, standbys, replicas: 1, is_sharded: false }
+        Self { kind, primaries, standbys, replicas: 1, is_sharded: false, is_packaged: false }
+    }
+
+    pub(super) fn packaged(kind: Kind) -> Self {
+        Self { is_packaged: true, ..Self::of(kind, 1, 0) }
     }
 
     fn options(self) -> &'static [&'static str] {
@@ -85,6 +94,8 @@ impl Layout {
 pub(super) struct Fleet {
     pub layout: Layout,
     pub client: Client,
+    /// The agent's database account, unless it is the administrator's.
+    pub user: Option<&'static str>,
     pools: JoinSet<()>,
     agent: Option<Process>,
     /// The primaries, and then the standbys.
@@ -106,7 +117,7 @@ impl Fleet {
         let cluster = Cluster::start(layout.replicas).await?;
         let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT);
         client.finalize_upgrade().await?;
-        let mut fleet = Self { layout, client, pools: JoinSet::new(), agent: None, servers, cluster };
+        let mut fleet = Self { layout, client, user: None, pools: JoinSet::new(), agent: None, servers, cluster };
         fleet.reconnect_pools();
         fleet.restart_agent(None)?;
         sample_quickly(&fleet.client, &["rollout_stopped"]).await?;
@@ -164,6 +175,7 @@ impl Fleet {
                 Kind::Postgres => ("postgres", "postgres@", "/postgres"),
                 Kind::Redis => ("redis", "", ""),
             };
+            let user = self.user.map_or(user.to_owned(), |user| format!("{user}@"));
             // With this TTL, a node reverts an unconfirmed value after the shortest possible time.
             text += &format!(
                 "[[node]]\ntype = 'db'\nid = '{id}'\ninterval = '2s'\nttl = '15s'\n\
@@ -171,8 +183,8 @@ impl Fleet {
                  tables = ['config', 'status', 'statements_summary', 'session_samples', 'replication']\n",
                 server.port
             );
-            if kind == Kind::Mariadb {
-                text += &format!("config_file = '{}'\n", server.path(changed_file(kind)));
+            if kind == Kind::Mariadb || (self.layout.is_packaged && kind != Kind::Postgres) {
+                text += &format!("config_file = '{}'\n", server.path(packaged_file(kind).1));
             }
         }
         let file = dir.join("agent.toml");
@@ -217,6 +229,7 @@ async fn primary(layout: Layout) -> anyhow::Result<Database> {
     let (kind, options) = (layout.kind, layout.options());
     let mut server = match kind {
         Kind::Redis => Database::start(kind, options).await?,
+        Kind::Postgres if layout.is_packaged => Database::start(kind, options).await?,
         _ => Database::start_current(kind, options).await?.context("the server is missing; run .ci/databases")?,
     };
     match kind {
@@ -237,7 +250,27 @@ async fn primary(layout: Layout) -> anyhow::Result<Database> {
             session.rows("CONFIG REWRITE").await?;
         }
     }
+    if layout.is_packaged {
+        let (from, to) = packaged_file(kind);
+        let text = std::fs::read_to_string(from).with_context(|| format!("cannot read {from}"))?;
+        let is_portable = |line: &&str| !NOT_PORTABLE.iter().any(|part| line.contains(part)) || line.starts_with('#');
+        server.stop()?;
+        std::fs::write(
+            server.path(to),
+            text.lines().filter(is_portable).flat_map(|line| [line, "\n"]).collect::<String>(),
+        )?;
+        server.serve(options).await?;
+    }
     Ok(server)
+}
+
+/// Debian's configuration file, and its place in a server's directory.
+fn packaged_file(kind: Kind) -> (&'static str, &'static str) {
+    match kind {
+        Kind::Mariadb | Kind::Mysql => ("/etc/mysql/mariadb.conf.d/50-server.cnf", "my.cnf"),
+        Kind::Postgres => ("/etc/postgresql/15/main/postgresql.conf", "data/postgresql.conf"),
+        Kind::Redis => ("/etc/redis/redis.conf", "redis.conf"),
+    }
 }
 
 /// Sends each request to all `ports` in turn, and waits for every reply.

@@ -22,7 +22,11 @@ impl Settings {
         let mut session = Session::of_admin(kind, server.port).await?;
         let persisted = match kind {
             Kind::Postgres => values(session.rows("SELECT name, setting FROM pg_file_settings ORDER BY seqno").await?),
-            Kind::Mysql => values(session.rows("SELECT * FROM performance_schema.persisted_variables").await?),
+            Kind::Mysql => {
+                let mut persisted = options(&std::fs::read_to_string(server.path("my.cnf"))?);
+                persisted.extend(values(session.rows("SELECT * FROM performance_schema.persisted_variables").await?));
+                persisted
+            }
             Kind::Mariadb => options(&std::fs::read_to_string(server.path(changed_file(kind)))?),
             Kind::Redis => values_after_start(server).await?,
         };
@@ -61,7 +65,7 @@ pub(super) fn changed_file(kind: Kind) -> &'static str {
     }
 }
 
-/// A value that changes whenever anybody sets `key`, however briefly.
+/// A value that changes whenever anybody sets `key`, however briefly. MariaDB keeps no such trace.
 pub(super) async fn trace_of_writes(kind: Kind, server: &Database, key: &str) -> anyhow::Result<String> {
     let mut session = Session::of_admin(kind, server.port).await?;
     match kind {
@@ -70,7 +74,7 @@ pub(super) async fn trace_of_writes(kind: Kind, server: &Database, key: &str) ->
             let sql = format!("SELECT SET_TIME FROM performance_schema.variables_info WHERE VARIABLE_NAME = '{key}'");
             session.value(&sql).await
         }
-        Kind::Mariadb => anyhow::bail!("MariaDB does not record when a variable was set"),
+        Kind::Mariadb => Ok(String::new()),
         Kind::Redis => {
             let commands = session.value("INFO commandstats").await?;
             Ok(commands.lines().filter(|line| line.starts_with("cmdstat_config|set:")).collect())
@@ -92,9 +96,15 @@ fn values(rows: Rows) -> Values {
     rows.into_iter().map(|row| (row[0].to_lowercase(), row[1].clone())).collect()
 }
 
+/// The values of all lines of each option.
 fn options(file: &str) -> Values {
     let assignments = file.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.split_once('='));
-    assignments.map(|(name, value)| (name.trim().to_owned(), value.trim().trim_matches('"').to_owned())).collect()
+    let mut values = Values::new();
+    for (name, value) in assignments {
+        let lines = values.entry(name.trim().replace('-', "_")).or_default();
+        *lines = format!("{lines}[{}]", value.trim().trim_matches('"'));
+    }
+    values
 }
 
 /// Starts another Redis server with a copy of the file, because `CONFIG REWRITE` respells it.

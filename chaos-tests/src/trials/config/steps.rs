@@ -1,4 +1,4 @@
-//! The actions and checks from which `faults` builds its cases.
+//! The actions and checks from which `faults` and `starts` build their cases.
 
 use std::io::Write;
 use std::time::Duration;
@@ -26,6 +26,8 @@ pub(super) enum Step {
     Restart(usize),
     AddStandby,
     ReconnectPools,
+    /// Restarts the agent with this database account.
+    RunAgentAs(&'static str),
     /// Lets an outage last for some seconds, or gives a wrong action the time to happen.
     Wait(u64),
 
@@ -47,6 +49,12 @@ pub(super) enum Step {
 
     /// The change ends in this state.
     Ends(&'static str),
+    /// The change is applied without a warning.
+    EndsQuietly,
+    /// The last state has no warning.
+    IsQuiet,
+    /// A file of the first primary has this text.
+    Holds(&'static str, &'static str),
     /// The rollout reaches a state with this prefix.
     Reaches(&'static str),
     /// The rollout raises an alert.
@@ -113,6 +121,10 @@ impl Run {
             Step::Restart(index) => self.fleet.restart_server(index).await?,
             Step::AddStandby => self.fleet.add_standby().await?,
             Step::ReconnectPools => self.fleet.reconnect_pools(),
+            Step::RunAgentAs(user) => {
+                self.fleet.user = Some(user);
+                self.fleet.restart_agent(None)?;
+            }
             Step::Wait(seconds) => tokio::time::sleep(Duration::from_secs(seconds)).await,
             Step::Set(assignments) => self.set(assignments).await?,
             Step::RollOut(assignments) => self.set(&guarded(assignments)).await?,
@@ -140,6 +152,16 @@ impl Run {
                 let outcome = Outcome::of_change(&self.fleet.client, id).await?;
                 self.note(outcome.to_string());
                 ensure!(outcome.state == state, "the change is {outcome}");
+            }
+            Step::EndsQuietly => {
+                let outcome = Outcome::of_change(&self.fleet.client, id).await?;
+                self.note(outcome.to_string());
+                ensure!(self.state == "applied", "the change is {outcome}");
+            }
+            Step::IsQuiet => ensure!(!self.state.contains('('), "the state is {}", self.state),
+            Step::Holds(file, text) => {
+                let contents = std::fs::read_to_string(self.fleet.servers[0].path(file))?;
+                ensure!(contents.contains(text), "{file} has:\n{contents}");
             }
             Step::Reaches(prefix) => {
                 let state = until_state(&self.fleet.client, id, &[prefix]).await?;

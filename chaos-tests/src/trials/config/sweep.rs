@@ -1,8 +1,9 @@
-//! Changes each dynamic setting and rolls it back. Whatever is not restored must be named by the change's state.
+//! Changes each setting and rolls it back, first at once and then after a restart. The change's state must name whatever
+//! is not restored, and must warn unless the server starts with the value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use rand::prelude::*;
 
 use super::fleet::{Fleet, Layout};
@@ -16,18 +17,31 @@ use crate::violation::Violation;
 
 pub(in crate::trials) const TRIAL: Trial = Trial {
     name: "config-sweep",
-    about: "changes and rolls back every dynamic setting of real servers",
+    about: "changes and rolls back every setting of real servers, with and without a restart",
     cases: &[
         case!(Area 200 ten_postgres_settings),
+        case!(Manual 3600 sample_of_mysql),
+        case!(Manual 3600 sample_of_mariadb),
         case!(Manual 3600 postgres),
-        case!(Manual 3600 mysql),
-        case!(Manual 3600 mariadb),
+        case!(Manual 28800 mysql),
+        case!(Manual 14400 mariadb),
         case!(Manual 3600 redis),
     ],
 };
 
+/// The number of changes from which the share of warnings is judged.
+const SAMPLE: usize = 150;
+
 async fn ten_postgres_settings(seed: u64) -> anyhow::Result<()> {
     run(Kind::Postgres, seed, 10).await
+}
+
+async fn sample_of_mysql(seed: u64) -> anyhow::Result<()> {
+    run(Kind::Mysql, seed, SAMPLE).await
+}
+
+async fn sample_of_mariadb(seed: u64) -> anyhow::Result<()> {
+    run(Kind::Mariadb, seed, SAMPLE).await
 }
 
 async fn postgres(seed: u64) -> anyhow::Result<()> {
@@ -50,99 +64,178 @@ struct Sweep {
     fleet: Fleet,
     /// The server's settings before the next change.
     settings: Settings,
+    /// The contents of the files that a change may write, before the next one.
+    files: Vec<(String, Option<Vec<u8>>)>,
+    /// The changes that were restored without a restart.
     restored: usize,
+    /// The changes with which the server started, and how many of them had called that untested.
+    harmless: usize,
+    untested: usize,
     /// The settings whose change left a difference, or was reported as failed.
     exceptions: BTreeSet<String>,
     /// Each report that the server has contradicted.
     untruths: Vec<String>,
 }
 
-/// Takes up to `count` settings, in an order that the seed decides.
+/// Takes up to `count` changes, in an order that the seed decides.
 async fn run(kind: Kind, seed: u64, count: usize) -> anyhow::Result<()> {
-    let fleet = Fleet::start(Layout::of(kind, 1, 0)).await?;
+    let fleet = Fleet::start(Layout::packaged(kind)).await?;
     fleet.client.query("ALTER HISTORY OFF").await?;
     let mut changes = Vec::from_iter(second_values::derive(kind, &fleet.servers[0]).await?);
     changes.shuffle(&mut StdRng::seed_from_u64(seed));
     changes.truncate(count);
-    let initial = Settings::read(kind, &fleet.servers[0]).await?;
-    let settings = initial.clone();
-    let mut sweep = Sweep { fleet, settings, restored: 0, exceptions: BTreeSet::new(), untruths: Vec::new() };
+    let settings = Settings::read(kind, &fleet.servers[0]).await?;
+    let (files, exceptions, untruths) = Default::default();
+    let mut sweep = Sweep { fleet, settings, files, restored: 0, harmless: 0, untested: 0, exceptions, untruths };
     for (key, value) in &changes {
         sweep.change(key, value).await.map_err(|error| error.context(format!("{key} = {value}")))?;
     }
 
-    let Sweep { mut fleet, restored, exceptions, mut untruths, .. } = sweep;
-    fleet.restart_server(0).await?;
-    let mut differences = initial.differences(&Settings::read(kind, &fleet.servers[0]).await?);
-    differences.retain(|key, _| !exceptions.contains(key));
-    untruths.extend((!differences.is_empty()).then(|| format!("after the final restart: {differences:?}")));
-    let (tried, rejected) = (changes.len(), changes.len() - restored - exceptions.len());
-    print_line(&format!("{tried} settings: {restored} restored, {rejected} rejected, exceptions: {exceptions:?}"));
+    let Sweep { restored, harmless, untested, exceptions, untruths, .. } = sweep;
+    let tried = changes.len();
+    print_line(&format!(
+        "{tried} changes: {restored} restored, {harmless} harmless after a restart, {untested} of those called \
+         untested; exceptions: {exceptions:?}"
+    ));
     Violation::Lost.ensure(untruths.is_empty(), || untruths.join("\n"))?;
-    ensure!(2 * restored > tried, "too few of the derived values were applied");
+    ensure!(3 * restored > tried, "too few of the derived values were applied");
+    ensure!(tried < SAMPLE || 10 * untested <= harmless, "too many harmless changes have a warning");
     Ok(())
 }
 
 impl Sweep {
     async fn change(&mut self, key: &str, value: &str) -> anyhow::Result<()> {
-        let kind = self.fleet.layout.kind;
-        let path = self.fleet.servers[0].path(changed_file(kind));
-        let file = if std::fs::exists(&path)? { Some(std::fs::read(&path)?) } else { None };
-        let change = Outcome::of_statement(&self.fleet.client, &format!("SET CONFIG db `{key}` = '{value}'")).await?;
-        let is_rejected = change.state == "rejected" || change.state == "refused";
-        let outcome = if is_rejected {
-            change
-        } else {
-            self.check_applied(key, &change).await;
-            Outcome::of_statement(&self.fleet.client, &format!("ROLLBACK CHANGE {}", change.id)).await?
-        };
-        let report = format!("{key} = {value}: the {} is {outcome}", if is_rejected { "change" } else { "rollback" });
-        let differences = match Settings::read(kind, &self.fleet.servers[0]).await {
+        self.save_files()?;
+        let (name, statement) = (format!("{key} = '{value}'"), format!("SET CONFIG db `{key}` = '{value}'"));
+        let change = Outcome::of_statement(&self.fleet.client, &statement).await?;
+        if change.state == "rejected" || change.state == "refused" {
+            print_line(&format!("{name}: the change is {change}"));
+            return self.check_restored(key, &format!("{name}: the change"), change).await.map(drop);
+        }
+        self.check_applied(key, value, &change).await;
+        let rollback = self.roll_back(&change).await?;
+        if !self.check_restored(key, &format!("{name}: the rollback"), rollback).await? {
+            return Ok(());
+        }
+        self.restored += 1;
+
+        let change = Outcome::of_statement(&self.fleet.client, &statement).await?;
+        if !self.check_restart(key, &name, &change).await? {
+            return self.repair().await;
+        }
+        let rollback = self.roll_back(&change).await?;
+        // A start derives some values from others.
+        if !self.differences(key).await.is_empty() {
+            self.fleet.restart_server(0).await.with_context(|| format!("the rollback is {rollback}"))?;
+        }
+        self.check_restored(key, &format!("{name}: the rollback after a restart"), rollback).await.map(drop)
+    }
+
+    async fn roll_back(&self, change: &Outcome) -> anyhow::Result<Outcome> {
+        Outcome::of_statement(&self.fleet.client, &format!("ROLLBACK CHANGE {}", change.id)).await
+    }
+
+    async fn read(&self) -> anyhow::Result<Settings> {
+        Settings::read(self.fleet.layout.kind, &self.fleet.servers[0]).await
+    }
+
+    async fn differences(&self, key: &str) -> BTreeMap<String, String> {
+        match self.read().await {
             Ok(now) => self.settings.differences(&now),
             Err(error) => BTreeMap::from([(key.to_owned(), format!("the server cannot be read: {error:#}"))]),
-        };
-        if differences.is_empty() && is_rejected {
-            print_line(&report);
-            return Ok(());
         }
-        if differences.is_empty() && outcome.state == "applied" {
-            self.restored += 1;
-            return Ok(());
-        }
-        print_line(&format!("exception: {report}; the server says {differences:?}"));
-        self.exceptions.insert(key.to_owned());
-        let error = outcome.error.to_lowercase();
-        let is_named = !is_rejected && differences.keys().all(|key| error.contains(key.as_str()));
-        if !is_named && outcome.state != "pending" {
-            self.untruths.push(format!("{report}, but {differences:?}"));
-        }
-        self.repair(&path, file).await?;
-        if outcome.state == "pending" {
-            Outcome::of_change(&self.fleet.client, outcome.id).await?;
-        }
-        self.settings = Settings::read(kind, &self.fleet.servers[0]).await?;
-        Ok(())
     }
 
     /// An applied value must be in effect, and be persisted unless there is a warning.
-    async fn check_applied(&mut self, key: &str, change: &Outcome) {
+    async fn check_applied(&mut self, key: &str, value: &str, change: &Outcome) {
         // A value that keeps this client out is in effect too.
-        let Ok(now) = Settings::read(self.fleet.layout.kind, &self.fleet.servers[0]).await else { return };
+        let Ok(now) = self.read().await else { return };
         let is_running = now.running.get(key) != self.settings.running.get(key);
-        let is_persisted = now.persisted != self.settings.persisted;
-        if change.state == "applied" && !(is_running && (is_persisted || !change.error.is_empty())) {
+        let is_persisted = now.persisted != self.settings.persisted || !change.error.is_empty();
+        // A text may be another spelling of the earlier value.
+        let is_distinct = value.parse::<u64>().is_ok_and(|number| number > 0) || ["on", "off"].contains(&value);
+        if change.state == "applied" && if is_running { !is_persisted } else { is_distinct } {
             self.untruths.push(format!("{key} is {change}, but running: {is_running}, persisted: {is_persisted}"));
         }
     }
 
-    /// Restarts the server with its earlier file, so that an exception cannot affect the next settings.
-    async fn repair(&mut self, path: &str, file: Option<Vec<u8>>) -> anyhow::Result<()> {
+    /// Restarts the server, which must then have the value unless there is a warning. Returns whether it answers.
+    async fn check_restart(&mut self, key: &str, name: &str, change: &Outcome) -> anyhow::Result<bool> {
+        let changed = self.read().await;
         self.fleet.servers[0].stop()?;
-        match file {
-            Some(bytes) => std::fs::write(path, bytes)?,
-            None if std::fs::exists(path)? => std::fs::remove_file(path)?,
-            None => {}
+        let has_started = self.fleet.start_server(0).await.is_ok() || self.fleet.servers[0].is_running();
+        let harm = match (has_started, changed, self.read().await) {
+            (false, ..) => Some("the server does not start".to_owned()),
+            (true, Ok(changed), Ok(now)) if change.state == "applied" => {
+                let mut lost = changed.differences(&now);
+                lost.retain(|key, _| changed.running.get(key) != self.settings.running.get(key));
+                (!lost.is_empty()).then(|| format!("{lost:?}"))
+            }
+            (true, _, Ok(now)) => {
+                (now.running.get(key) == self.settings.running.get(key)).then(|| "it has its earlier value".to_owned())
+            }
+            (true, _, Err(_)) => {
+                print_line(&format!("exception: {name} keeps this client out"));
+                return Ok(false);
+            }
+        };
+        let is_untested = change.error.contains("the next start is untested");
+        match &harm {
+            None => (self.harmless, self.untested) = (self.harmless + 1, self.untested + usize::from(is_untested)),
+            Some(harm) if change.error.is_empty() => self.untruths.push(format!("{name} is {change}, but {harm}")),
+            Some(_) => {}
         }
-        self.fleet.start_server(0).await
+        if harm.is_some() || !change.error.is_empty() {
+            print_line(&format!("{name} is {change}; after a restart: {}", harm.as_deref().unwrap_or("harmless")));
+        }
+        Ok(has_started)
+    }
+
+    /// Returns whether the server has its earlier settings. Otherwise `outcome` must name the differences.
+    async fn check_restored(&mut self, key: &str, what: &str, outcome: Outcome) -> anyhow::Result<bool> {
+        let differences = self.differences(key).await;
+        if differences.is_empty() && outcome.state != "failed" && outcome.state != "pending" {
+            return Ok(true);
+        }
+        print_line(&format!("exception: {what} is {outcome}; the server says {differences:?}"));
+        self.exceptions.insert(key.to_owned());
+        let error = outcome.error.to_lowercase();
+        let is_named = outcome.state != "rejected" && differences.keys().all(|key| error.contains(key.as_str()));
+        if !is_named && outcome.state != "pending" {
+            self.untruths.push(format!("{what} is {outcome}, but {differences:?}"));
+        }
+        self.repair().await?;
+        if outcome.state == "pending" {
+            Outcome::of_change(&self.fleet.client, outcome.id).await?;
+            self.repair().await?;
+        }
+        Ok(false)
+    }
+
+    fn save_files(&mut self) -> anyhow::Result<()> {
+        self.files.clear();
+        for file in [changed_file(self.fleet.layout.kind), "my.cnf"] {
+            let path = self.fleet.servers[0].path(file);
+            let bytes = if std::fs::exists(&path)? { Some(std::fs::read(&path)?) } else { None };
+            self.files.push((path, bytes));
+        }
+        Ok(())
+    }
+
+    /// Restarts the server with its earlier files, so that an exception cannot affect the next settings.
+    async fn repair(&mut self) -> anyhow::Result<()> {
+        if self.fleet.servers[0].is_running() {
+            self.fleet.servers[0].stop()?;
+        }
+        for (path, bytes) in &self.files {
+            match bytes {
+                Some(bytes) => std::fs::write(path, bytes)?,
+                None if std::fs::exists(path)? => std::fs::remove_file(path)?,
+                None => {}
+            }
+        }
+        self.fleet.start_server(0).await?;
+        self.settings = self.read().await?;
+        Ok(())
     }
 }

@@ -15,6 +15,9 @@ type Case = (&'static str, &'static str, &'static str);
 /// The warnings that depend on the account and on the server's files, and not on the value.
 const CAVEATS: &str = "the value will be lost|the value is already in effect";
 
+/// The warnings for settings that concern files, addresses or TLS.
+const OUTWARD: &str = "connections use the earlier value|the next start is untested, because a test of";
+
 const MYSQL: &[Case] = &[
     ("long_query_time", "2", "2"),
     ("sql_mode", "no_zero_date,STRICT_TRANS_TABLES", "'NO_ZERO_DATE,STRICT_TRANS_TABLES'"),
@@ -95,9 +98,8 @@ async fn mariadb_10_settings_are_validated_and_applied() -> anyhow::Result<()> {
 #[ignore = "area tier"]
 async fn mysql_8_settings_are_validated_and_applied() -> anyhow::Result<()> {
     let Some(mut subject) = Subject::start(Kind::Mysql, true, MYSQL).await? else { return Ok(()) };
-    subject.sets("thread_handling = 'no-threads'", "needs restart", "no working mysqld").await?;
+    subject.sets("thread_handling = 'no-threads'", "needs restart", "").await?;
     subject.rollback().await?;
-    subject.restart_agent(&format!("{}/bin", subject.show("basedir")?))?;
     subject.spellings().await?;
     subject.mysql_values().await?;
     // The rollback also restores a side effect, and a persisted value that differs from the running one.
@@ -163,7 +165,7 @@ async fn postgres(is_current: bool) -> anyhow::Result<()> {
 
     subject.monitor.client.query("RESET CONFIG 'n' statement_timeout").await?;
     subject.server.query("ALTER ROLE unum SET statement_timeout = '70s'")?;
-    subject.restart_agent("")?;
+    subject.restart_agent()?;
     let hidden =
         "SELECT value, description LIKE '%user override%' AS why FROM cluster_config WHERE `key` = 'statement_timeout'";
     subject.monitor.expect(hidden, "NULL 1").await;
@@ -199,7 +201,7 @@ async fn redis(is_current: bool) -> anyhow::Result<()> {
     set_natively(Kind::Redis, &subject.server, "save", "").await?;
     subject.rejects("timeout = '5m'", "integer").await?;
     subject.rejects("databases = 'many'", "use a number").await?;
-    subject.sets("tcp-backlog = 99", "needs restart", "not validated").await?;
+    subject.sets("tcp-backlog = 99", "needs restart", "").await?;
     subject.rollback().await?;
     subject.restarts("databases = 32, always-show-logo = true").await?;
     subject.every_setting().await
@@ -358,12 +360,12 @@ impl Subject {
         }
     }
 
-    /// Restarts the agent, which forgets all changes. `directory` is put before its `PATH`.
-    fn restart_agent(&mut self, directory: &str) -> anyhow::Result<()> {
+    /// Restarts the agent, which forgets all changes.
+    fn restart_agent(&mut self) -> anyhow::Result<()> {
         self.monitor.agent.take().unwrap().terminate(WAIT_TIMEOUT)?;
         let dir = self.monitor.cluster.dir();
         let (agent, file) = (binary("unum")?.display().to_string(), dir.join("agent.toml").display().to_string());
-        let args = [format!("PATH={directory}:/usr/bin:/bin"), agent, "agent".into(), "--config".into(), file];
+        let args = ["PATH=/usr/bin:/bin".into(), agent, "agent".into(), "--config".into(), file];
         self.monitor.agent = Some(Process::spawn("env".as_ref(), &args, &dir.join("agent.log"))?);
         Ok(())
     }
@@ -377,7 +379,7 @@ impl Subject {
              AND NOT (state = '{state}' AND {})",
             self.last_change,
             if error.is_empty() {
-                format!("(error IS NULL OR error REGEXP '^({CAVEATS})')")
+                format!("(error IS NULL OR error REGEXP '^({CAVEATS}|{OUTWARD})')")
             } else {
                 format!("IFNULL(error, '') LIKE '%{error}%'")
             }
@@ -467,8 +469,7 @@ impl Subject {
         self.monitor.expect(&enforced, &format!("{first} applied")).await;
         assert_eq!(self.show(first)?, self.expected[0]);
 
-        let directory = if self.kind == Kind::Mysql { format!("{}/bin", self.show("basedir")?) } else { String::new() };
-        self.restart_agent(&directory)?;
+        self.restart_agent()?;
         self.changes(&format!("ROLLBACK CHANGE {change}"), "applied", "").await?;
         assert_eq!((self.show_cases()?, self.overrides()?), before, "{:?}", self.monitor.failures);
         let (key, value, _) =
@@ -494,7 +495,7 @@ impl Subject {
 
     /// Checks that restart-only settings are applied by a restart, and that a later change does not lose them.
     async fn restarts(&mut self, assignments: &str) -> anyhow::Result<()> {
-        self.sets(assignments, "needs restart", if self.kind == Kind::Redis { "not validated" } else { "" }).await?;
+        self.sets(assignments, "needs restart", "").await?;
         let change = self.last_change.clone();
         self.publish().await?;
         if self.kind == Kind::Postgres {
@@ -591,7 +592,7 @@ impl Subject {
         // An unoptimized build takes long to edit hundreds of lines of the option file.
         let path = self.monitor.cluster.dir().join("agent.toml");
         std::fs::write(&path, std::fs::read_to_string(&path)?.replace("config_file", "# config_file"))?;
-        self.restart_agent("")?;
+        self.restart_agent()?;
         self.publish().await?;
         // PostgreSQL's `statement_timeout` has a role override by now.
         let is_free = |entry: &&ConfigEntry| entry.key != self.counter() && entry.key != "statement_timeout";

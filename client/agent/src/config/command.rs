@@ -102,8 +102,25 @@ impl Commands {
 fn started(command: &str, variables: &[(&str, &str)]) -> Result<Child, String> {
     let mut shell = Command::new("/bin/sh");
     shell.arg("-c").arg(command).envs(variables.iter().copied());
-    shell.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    shell.process_group(0).spawn().map_err(|e| format!("cannot start the command: {e}"))
+    spawned(shell)
+}
+
+fn spawned(mut command: Command) -> Result<Child, String> {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.process_group(0).spawn().map_err(|e| format!("cannot start the command: {e}"))
+}
+
+/// Runs a prepared command, and then kills whatever remains of its process group.
+pub(crate) async fn run_alone(
+    command: Command,
+    input: Vec<u8>,
+    output_max: usize,
+    timeout: Duration,
+) -> Result<Ended, String> {
+    let mut group = Group::new(spawned(command)?);
+    let ended = ended(&mut group, input, output_max, timeout).await;
+    group.end_within(END_PAUSE).await;
+    ended?.ok_or_else(|| format!("command timed out after {}", humantime::format_duration(timeout)))
 }
 
 /// Waits for the command's result. Returns `None` on timeout.

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use unum_host::shared_file::look;
 
+use super::file::{Format, mysql_name as plain, mysql_unescaped};
+
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The maximum nesting depth of included option files. The server ignores deeper includes.
@@ -27,7 +29,7 @@ const ALIASES: [(&str, &str); 7] = [
 ];
 
 /// The properties of a running server that determine how it reads options.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Server {
     pub(crate) version: String,
     pub(crate) variables: BTreeSet<String>,
@@ -37,7 +39,7 @@ pub(crate) struct Server {
 
 /// The command-line arguments of the server whose PID is in `pid_file`, if the agent can see both the file and the
 /// process. Blocks the calling thread.
-pub(crate) fn arguments(pid_file: &Path) -> Option<Vec<String>> {
+fn arguments(pid_file: &Path) -> Option<Vec<String>> {
     let pid: u32 = text(pid_file).ok()?.trim().parse().ok()?;
     let line = text(format!("/proc/{pid}/cmdline").as_ref()).ok()?;
     let mut words = line.split_terminator('\0').map(str::to_owned);
@@ -51,6 +53,13 @@ fn text(path: &Path) -> Result<String, String> {
 }
 
 impl Server {
+    /// The server that has these variables. Blocks.
+    pub(crate) fn running_with(variables: &BTreeMap<String, String>) -> Self {
+        let value = |name: &str| variables.get(name).cloned().unwrap_or_default();
+        let arguments = arguments(&PathBuf::from(value("datadir")).join(value("pid_file"))).unwrap_or_default();
+        Self { version: value("version"), variables: variables.keys().cloned().collect(), arguments }
+    }
+
     fn argument(&self, prefix: &str) -> Option<&str> {
         self.arguments.iter().find_map(|argument| argument.strip_prefix(prefix))
     }
@@ -92,10 +101,6 @@ impl Server {
     }
 }
 
-fn plain(option: &str) -> String {
-    option.replace('-', "_").trim_start_matches("loose_").to_owned()
-}
-
 /// Where an option is, relative to the source's `config_file`.
 #[derive(Debug, Clone)]
 enum Origin {
@@ -114,6 +119,8 @@ pub(crate) enum Placement {
     Key(String),
     /// Append the option to the file, to override an included file or another spelling of the option's name.
     End,
+    /// Replace all of its lines, which add up.
+    Lines,
     /// The variable cannot be persisted in `config_file`, for the given reason.
     Overridden(String),
 }
@@ -123,7 +130,7 @@ pub(crate) enum Placement {
 struct Assignment {
     /// `None` stands for an unreadable file, which may set anything.
     name: Option<String>,
-    /// `None` for a bare flag. Escapes are not decoded.
+    /// `None` for a bare flag.
     value: Option<String>,
     origin: Origin,
 }
@@ -135,7 +142,14 @@ impl Assignment {
             Some(quote @ ('"' | '\'')) => value[1..].rsplit_once(quote).map_or(value, |(quoted, _)| quoted),
             _ => value.split('#').next().unwrap_or_default().trim_end(),
         });
-        Self { name: Some(name.trim().to_owned()), value: value.map(str::to_owned), origin }
+        Self { name: Some(name.trim().to_owned()), value: value.map(mysql_unescaped), origin }
+    }
+
+    fn of_argument(argument: &str) -> Option<Self> {
+        let option = argument.strip_prefix("--")?;
+        let (name, value) = option.split_once('=').map_or((option, None), |(name, value)| (name, Some(value)));
+        let origin = Origin::Later("the server's command line".into());
+        Some(Self { name: Some(name.to_owned()), value: value.map(str::to_owned), origin })
     }
 }
 
@@ -154,6 +168,36 @@ pub(crate) struct OptionFiles {
 impl OptionFiles {
     /// Reads the files. Blocks.
     pub(crate) fn read(server: Server, config_file: &Path) -> Self {
+        let mut found = Self::of_roots(server, config_file);
+        if !found.is_past_config_file {
+            // Default option files differ between server builds, so only `--no-defaults` or `--defaults-file` proves
+            // that the server ignores `config_file`.
+            found.is_ignored =
+                ["--no-defaults", "--defaults-file=/"].iter().any(|flag| found.server.argument(flag).is_some());
+            (found.options, found.files) = (Vec::new(), 0);
+            found.read_file(config_file, 0);
+        }
+        if !found.is_ignored {
+            found.add_arguments();
+        }
+        found
+    }
+
+    /// The name and value of each option of the next start, in order. `None` if a file cannot be read. Blocks.
+    pub(crate) fn of_start(server: Server, config_file: Option<&Path>) -> Option<Vec<(String, Option<String>)>> {
+        let mut files = config_file.map(|path| Self::read(server.clone(), path));
+        // A server that ignores `config_file` may be restarted with it.
+        let ignored = files.take_if(|files| files.is_ignored).map(|files| files.options);
+        let files = files.unwrap_or_else(|| {
+            let mut files = Self::of_roots(server, Path::new(""));
+            files.options.extend(ignored.unwrap_or_default());
+            files.add_arguments();
+            files
+        });
+        files.options.into_iter().map(|option| Some((plain(&option.name?), option.value))).collect()
+    }
+
+    fn of_roots(server: Server, config_file: &Path) -> Self {
         let roots: Vec<PathBuf> = server.files().into_iter().map(Into::into).collect();
         let mut found = Self {
             server,
@@ -164,20 +208,20 @@ impl OptionFiles {
             is_ignored: false,
         };
         roots.iter().for_each(|root| found.read_file(root, 0));
-        if !found.is_past_config_file {
-            // Default option files differ between server builds, so only `--no-defaults` or `--defaults-file` proves
-            // that the server ignores `config_file`.
-            found.is_ignored =
-                ["--no-defaults", "--defaults-file=/"].iter().any(|flag| found.server.argument(flag).is_some());
-            (found.options, found.files) = (Vec::new(), 0);
-            found.read_file(config_file, 0);
-        }
-        if !found.is_ignored {
-            let options = found.server.arguments.iter().filter_map(|argument| argument.strip_prefix("--"));
-            let origin = Origin::Later("the server's command line".into());
-            found.options.extend(options.map(|option| Assignment::new(option, origin.clone())));
-        }
         found
+    }
+
+    fn add_arguments(&mut self) {
+        self.options.extend(self.server.arguments.iter().filter_map(|argument| Assignment::of_argument(argument)));
+    }
+
+    pub(crate) fn reads_group(&self, group: &str) -> bool {
+        self.server.reads_group(group)
+    }
+
+    /// The assignments of a variable under its own name.
+    fn all(&self, variable: &str) -> impl Iterator<Item = &Assignment> {
+        self.options.iter().filter(move |option| option.name.as_deref().is_some_and(|name| plain(name) == variable))
     }
 
     /// The assignment of a variable that wins.
@@ -189,6 +233,12 @@ impl OptionFiles {
     }
 
     pub(crate) fn placement(&self, variable: &str) -> Placement {
+        if Format::MySql.adds_up(variable) {
+            return match self.all(variable).all(|option| matches!(option.origin, Origin::Own(_))) {
+                true => Placement::Lines,
+                false => Placement::Overridden(format!("{variable} is also set outside config_file; move it there")),
+            };
+        }
         match self.last(variable) {
             None => Placement::Key(format!("mysqld.{variable}")),
             // A bare flag is overridden instead of edited, so that a rollback can bring it back.
@@ -205,13 +255,17 @@ impl OptionFiles {
     }
 
     /// The values at the next start, for the variables whose last assignment has their own name and a value.
-    pub(crate) fn values(&self) -> BTreeMap<String, &str> {
+    pub(crate) fn values(&self) -> BTreeMap<String, String> {
         let names: BTreeSet<String> =
             self.options.iter().filter_map(|option| option.name.as_deref().map(plain)).collect();
         let values = names.into_iter().filter(|_| !self.is_ignored).filter_map(|variable| {
+            if Format::MySql.adds_up(&variable) {
+                let names: Vec<&str> = self.all(&variable).filter_map(|option| option.value.as_deref()).collect();
+                return Some((variable.clone(), names.join(",")));
+            }
             let last =
                 self.last(&variable).filter(|last| last.name.as_deref().map(plain).as_ref() == Some(&variable))?;
-            Some((variable, last.value.as_deref()?))
+            Some((variable, last.value.clone()?))
         });
         values.collect()
     }

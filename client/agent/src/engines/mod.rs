@@ -12,6 +12,7 @@ mod postgres;
 mod pprof;
 mod prometheus;
 mod redis;
+mod rehearsal;
 pub(crate) mod remedies;
 mod text;
 mod tidb;

@@ -31,24 +31,36 @@ pub(crate) fn is_adjusted(sent: &str, actual: &str) -> bool {
 
 /// The value that a file gives a setting: `running` if it may be another spelling of that, and otherwise `written`.
 ///
-/// Servers reorder, expand and qualify lists and names, so a text counts as the same if `running` has all of its words.
-/// A missed difference costs a warning, while a false one would hold up harmless changes.
+/// MySQL reorders lists and respells their items. It also completes lists of flags, relative paths and modes that stand
+/// for several others.
 pub(crate) fn spelled_like(running: &str, written: &str) -> String {
-    let words = |text: &str| -> BTreeSet<String> {
-        let joined = text.to_lowercase().replace(['-', '_'], "");
-        joined.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_owned).collect()
-    };
     let is_numeric = running.parse::<f64>().is_ok();
     let has_unit = is_numeric && written.ends_with(|c: char| c.is_ascii_alphabetic());
     let written =
         parse_size(written).filter(|_| has_unit).map_or_else(|| written.to_owned(), |bytes| bytes.to_string());
     let is_scalar = (is_numeric && written.parse::<f64>().is_ok())
         || (parse_boolean(running).is_some() && parse_boolean(&written).is_some());
-    let is_same = match is_scalar {
-        true => !is_adjusted(&written, running),
-        false => written.is_empty() == running.is_empty() && words(&written).is_subset(&words(running)),
-    };
+    let is_same = if is_scalar { !is_adjusted(&written, running) } else { is_same_text(running, &written) };
     if is_same { running.to_owned() } else { written }
+}
+
+/// The items of a list for which MySQL and MariaDB show several.
+const COMBINATIONS: [&str; 9] =
+    ["all", "ansi", "db2", "maxdb", "mssql", "mysql323", "oracle", "postgresql", "traditional"];
+
+fn is_same_text(running: &str, written: &str) -> bool {
+    let items = |text: &str| -> BTreeSet<String> {
+        let plain = text.to_lowercase().replace(['-', '_', ' '], "");
+        plain.split(',').map(|item| item.trim_end_matches('/').to_owned()).filter(|item| !item.is_empty()).collect()
+    };
+    let (mut in_file, in_effect) = (items(written), items(running));
+    let is_completed = in_file.iter().any(|item| item.contains('=') || COMBINATIONS.contains(&item.as_str()));
+    if in_effect.len() > 1 {
+        in_file.remove("all");
+    }
+    let relative = written.trim_start_matches("./").trim_end_matches('/');
+    let is_same_path = running.starts_with('/') && running.trim_end_matches('/').ends_with(&format!("/{relative}"));
+    in_file == in_effect || (is_completed && in_file.is_subset(&in_effect)) || is_same_path
 }
 
 /// Integers below this are exactly representable as `f64`.
@@ -141,7 +153,11 @@ mod tests {
             ("8388608", "16M", "16777216"),
             ("ON", "1", "ON"),
             ("ON", "false", "false"),
-            ("pg_catalog.english", "english", "pg_catalog.english"),
+            ("FILE,TABLE", "table, file", "FILE,TABLE"),
+            ("FILE,TABLE", "TABLE", "TABLE"),
+            ("PIPES_AS_CONCAT,ANSI_QUOTES,ANSI", "ansi", "PIPES_AS_CONCAT,ANSI_QUOTES,ANSI"),
+            ("/var/lib/mysql/slow.log", "slow.log", "/var/lib/mysql/slow.log"),
+            ("/var/lib/mysql/", "/var/lib/mysql", "/var/lib/mysql/"),
             ("index_merge=on,mrr=off", "MRR=off", "index_merge=on,mrr=off"),
             ("O_DIRECT_NO_FSYNC", "O_DIRECT", "O_DIRECT"),
             ("s1", "", ""),

@@ -46,6 +46,21 @@ pub trait Adapter: Send {
         Ok(())
     }
 
+    /// Whether [`Self::persist_effects`] writes anything.
+    fn persists_effects(&self) -> bool {
+        false
+    }
+
+    /// Precedes [`Self::persist`] with the settings that have changed along with the requested ones.
+    async fn persist_effects(&mut self, _effects: &Settings) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    /// Tests the next start, once `changes` have been persisted.
+    async fn test_start(&mut self, _changes: &[Changed]) -> NextStart {
+        NextStart::Passes
+    }
+
     /// Writes recorded states back, on behalf of an attempt of `change`. The machine reads the result itself.
     async fn restore(&mut self, change: ChangeId, attempt: u32, goals: &[Goal]) -> Result<Remarks, Fault>;
 
@@ -109,6 +124,39 @@ impl Written {
     }
 }
 
+/// A value that a server must have after its next start.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Changed {
+    /// The setting's name.
+    pub key: String,
+    /// The value, as the server shows it.
+    pub value: String,
+    /// Whether the server has not run with it yet.
+    pub is_static: bool,
+}
+
+/// The result of [`Adapter::test_start`].
+#[derive(Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NextStart {
+    /// The server will start with the values.
+    Passes,
+    /// The same, but the test had to leave out these keys.
+    Omits(Vec<String>),
+    /// No test was possible, for this reason.
+    Untested(String),
+    /// The server will start, but with another value.
+    Differs {
+        /// The setting's name.
+        key: String,
+        /// Its value after the start.
+        value: String,
+    },
+    /// The change must be undone. The text says why.
+    Fails(String),
+}
+
 /// What [`Adapter::restore`] says about some keys. `Rejected` explains a difference, if one remains. `Failed` and
 /// `NeedsRestart` count even without one, for a target whose running values cannot be read.
 pub type Remarks = BTreeMap<String, ConfigOutcome>;
@@ -140,7 +188,10 @@ impl Goal {
     /// Whether an entry remains that the change added, but with the earlier running value. Some servers or accounts
     /// cannot remove one.
     pub(crate) fn has_leftover(&self) -> bool {
-        self.wanted.entry == Value::Absent && self.now.entry.text().is_some() && self.now.entry == self.wanted.running
+        let earlier = self.wanted.running.text().unwrap_or_default();
+        self.wanted.entry == Value::Absent
+            && self.wanted.running != Value::Unknown
+            && self.now.entry.text() == Some(earlier)
     }
 
     /// The first place that differs, with its current and its recorded value.

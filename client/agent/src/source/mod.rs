@@ -330,11 +330,16 @@ impl Updated {
         Self::new(ConfigOutcome::Rejected(why), Persistence::OnlyInFile, Some(canonical))
     }
 
+    /// Adds to the result's warning.
+    pub(crate) fn warn(&mut self, text: &str) {
+        let earlier = self.details.warning.take().map(|earlier| format!("{earlier}; ")).unwrap_or_default();
+        self.details.warning = Some(earlier + text);
+    }
+
     /// Adds the warning for a restart-only value that could not be checked.
-    pub(crate) fn not_validated(mut self, why: &str) -> Self {
-        self.details.warning = Some(format!(
+    pub(crate) fn warn_unvalidated(&mut self, why: &str) {
+        self.warn(&format!(
             "the value was not validated because {why}; an invalid value can prevent the server from starting"
         ));
-        self
     }
 }

@@ -1,4 +1,4 @@
-//! A change: read, record, set, check, persist and commit. A failed step leads to an undo.
+//! A change: read, record, set, check, persist, test the next start and commit. A failed step leads to an undo.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::machine::{Machine, Results, Unreachable, attempt_of, is_success, keys
 use super::record::{Record, State};
 use super::stop_point::stop_if_planted;
 use crate::source::adapter::{Adapter, Fault, Snapshot, Written};
-use crate::source::setting::Value;
+use crate::source::setting::{Settings, Value};
 use crate::source::{Persistence, Updated};
 
 /// How often a change is written. It starts over without the keys that the server adjusted, and after complaints that
@@ -234,6 +234,12 @@ impl Machine {
             return Ok((results, State::Done));
         }
         record.observe(&adapter.read(&keys).await?);
+        let mut effects = Settings::new();
+        let mut concerned = keys.clone();
+        if adapter.persists_effects() && !record.effects().is_empty() {
+            concerned.extend(record.effects());
+            effects = record.add_places(adapter.read(&concerned).await?);
+        }
 
         if baseline.accepts_logins
             && let Err(why) = log_in(adapter).await
@@ -251,11 +257,15 @@ impl Machine {
         self.save().await;
         stop_if_planted("checked");
 
+        adapter.persist_effects(&effects).await?;
         adapter.persist(updates, &mut results).await?;
         stop_if_planted("persisted");
-        let now = adapter.read(&keys).await?;
+        let now = adapter.read(&concerned).await?;
         self.journal.records[at].observe(&now);
         let state = self.conclude(at, updates, &mut results, &now);
+        if state == State::Done {
+            self.test_start(adapter, updates, &mut results, &effects, &now).await?;
+        }
         Ok((results, state))
     }
 
@@ -279,7 +289,8 @@ impl Machine {
             result.details.added_override |= was.entry == Value::Absent && is.entry != Value::Absent;
             if result.settled.outcome == ConfigOutcome::Applied
                 && result.settled.lasting == Persistence::Kept
-                && let Some(next) = is.persisted.as_deref().filter(|next| Some(*next) != is.running.text())
+                && let Some(next) =
+                    is.persisted.as_deref().filter(|next| *next != is.running.text().unwrap_or_default())
             {
                 let next = if self.is_secret(key, next) { MASK } else { next };
                 result.settled.lasting = Persistence::Lost;

@@ -6,6 +6,7 @@
 mod change;
 mod journal;
 mod machine;
+mod next_start;
 mod record;
 mod stop_point;
 #[cfg(test)]
@@ -23,8 +24,8 @@ use unum_sdk::config::{ConfigOutcome, ConfigUpdate, ReportDetails, UnconfirmedCh
 use self::journal::{Journal, JournalFile};
 use self::machine::Machine;
 pub(crate) use self::machine::{Outcomes, deferred};
-use crate::source::Updated;
 use crate::source::adapter::Target;
+use crate::source::{Persistence, Updated};
 
 /// What each key adds to the time limit of a change or an undo.
 const LIMIT_PER_KEY: Duration = Duration::from_millis(250);
@@ -112,6 +113,9 @@ pub(crate) async fn apply_once(target: &dyn Target, updates: &[ConfigUpdate]) ->
     let mut results = machine.apply(target, &updates).await.annotated();
     for result in &mut results {
         (result.details.is_verified, result.details.is_deferred) = (false, false);
+        if result.settled.lasting == Persistence::OnlyInFile && result.details.warning.is_none() {
+            result.warn_unvalidated("the server checks it only at startup");
+        }
     }
     results
 }

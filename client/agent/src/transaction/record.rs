@@ -7,7 +7,7 @@ use unum_proto::model::ChangeId;
 
 use crate::source::adapter::{Goal, Snapshot};
 use crate::source::now_us;
-use crate::source::setting::Settings;
+use crate::source::setting::{Settings, Value};
 
 /// How long after a write other differences still count as its side effects. After a longer interruption, they may be
 /// somebody else's work, such as the `read_only = OFF` of a failover.
@@ -95,6 +95,30 @@ impl Record {
         });
         let after = now.settings.iter().filter(|(key, _)| self.before.contains_key(*key));
         self.after = Some(after.map(|(key, setting)| (key.clone(), setting.clone())).collect());
+    }
+
+    /// The side effects, once the write has been observed.
+    pub(super) fn effects(&self) -> Vec<String> {
+        self.before.keys().filter(|key| !self.keys.contains(key)).cloned().collect()
+    }
+
+    /// Records the entries and lines of the side effects, before they are persisted. Returns their current states.
+    pub(super) fn add_places(&mut self, now: Snapshot) -> Settings {
+        let mut effects = now.settings;
+        effects.retain(|key, _| self.before.contains_key(key) && !self.keys.contains(key));
+        for (key, was) in &mut self.before {
+            if let Some(is) = effects.get(key) {
+                (was.entry, was.line) = (is.entry.clone(), is.line.clone());
+            }
+        }
+        effects
+    }
+
+    /// The settings whose entries and lines are recorded.
+    pub(super) fn placed_keys(&self) -> Vec<String> {
+        let is_placed =
+            |key: &String| self.before[key].entry != Value::Unknown || self.before[key].line != Value::Unknown;
+        self.keys.iter().cloned().chain(self.effects().into_iter().filter(is_placed)).collect()
     }
 
     /// Sets `goal` to `keys` and the side effects. Returns the settings that it leaves alone, because somebody else may

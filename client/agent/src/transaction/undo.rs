@@ -101,7 +101,7 @@ impl Machine {
             Some(update) => (update.request.change, attempt_of(rollback)),
             None => (record.change, record.attempt),
         };
-        let all_keys = record.keys.clone();
+        let all_keys = record.placed_keys();
         let (mut undone, mut remarks) = (Undone::default(), Remarks::new());
         let (mut pass, mut previous) = (0, Vec::<Goal>::new());
         let (now, goals) = loop {
@@ -158,6 +158,9 @@ impl Machine {
         }
         for Goal { key, .. } in goals.iter().filter(|goal| goal.has_leftover()) {
             self.note_unchecked(&format!("the persisted value of {key} (an override with the earlier value remains)"));
+            if let Some(ConfigOutcome::Rejected(why)) = remarks.get(key) {
+                undone.notes.push(format!("an override of {key} with the earlier value remains; {why}"));
+            }
         }
         self.journal.records[at].end_undo(&goals, undone.problems.is_empty());
         Ok(undone)
@@ -177,7 +180,7 @@ impl Machine {
         if !others.is_empty() {
             notes.push(format!("not restored, because somebody else may have set them: {}", listed(&others, ", ")));
         }
-        let goal = record.goal.clone().unwrap_or_default();
+        let (goal, placed) = (record.goal.clone().unwrap_or_default(), record.placed_keys());
         let edits: Vec<_> = now.pending_edits.iter().filter(|key| !goal.contains_key(*key)).cloned().collect();
         if !edits.is_empty() && !goal.is_empty() {
             notes.push(format!("the reload also activated edits of {}", listed(&edits, ", ")));
@@ -185,7 +188,8 @@ impl Machine {
         if let Some(update) = rollback.first()
             && self.journal.position(update.request.change).is_none()
         {
-            let mut own = Record::new(update.request.change, attempt_of(rollback), keys.to_vec(), now);
+            let mut own = Record::new(update.request.change, attempt_of(rollback), placed, now);
+            own.keys = keys.to_vec();
             own.before.retain(|key, _| goal.contains_key(key));
             (own.state, own.after, own.may_have_persisted) = (State::Done, Some(goal), true);
             self.journal.records.push(own);

@@ -13,6 +13,7 @@ mod ini;
 mod mysql;
 mod nginx;
 mod postgresql;
+mod repeated;
 mod scalar;
 mod systemd;
 mod toml;
@@ -30,6 +31,7 @@ pub use self::deprecated::Former;
 use self::directives::Syntax;
 pub(crate) use self::directives::{redis_directives, redis_name};
 use self::encoding::Encoded;
+pub(crate) use self::mysql::{mysql_name, mysql_unescaped};
 use self::scalar::{Scalar, Scalars};
 
 /// Size limit for a configuration file.
@@ -364,6 +366,23 @@ impl ConfigFile {
             encoded.bytes_of(&mysql::with_override(&encoded.text, name, value)?)
         })
         .await
+    }
+
+    /// The values of a setting whose lines add up. `is_read` selects the groups of an option file.
+    pub(crate) async fn lines(&mut self, name: &str, is_read: impl Fn(&str) -> bool) -> Result<Vec<String>, String> {
+        let contents = self.contents().await?;
+        self.format.lines_of(&contents.bytes, name, &is_read).map_err(|e| self.path_error(e))
+    }
+
+    /// Replaces those lines.
+    pub(crate) async fn set_lines(
+        &mut self,
+        name: &str,
+        values: &[String],
+        is_read: impl Fn(&str) -> bool,
+    ) -> Result<(), String> {
+        let format = self.format;
+        self.edit(move |bytes| format.with_lines(bytes, name, values, &is_read)).await
     }
 
     async fn edit(&mut self, edited: impl FnOnce(&[u8]) -> Result<Vec<u8>, String>) -> Result<(), String> {

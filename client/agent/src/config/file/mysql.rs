@@ -140,7 +140,15 @@ fn quote_of(raw: &str) -> Option<char> {
 }
 
 fn decoded(raw: &str) -> String {
-    let inner = if quote_of(raw).is_some() { &raw[1..raw.len() - 1] } else { raw };
+    mysql_unescaped(if quote_of(raw).is_some() { &raw[1..raw.len() - 1] } else { raw })
+}
+
+/// The name of an option's variable.
+pub(crate) fn mysql_name(option: &str) -> String {
+    option.replace('-', "_").trim_start_matches("loose_").to_owned()
+}
+
+pub(crate) fn mysql_unescaped(inner: &str) -> String {
     let mut value = String::with_capacity(inner.len());
     let mut chars = inner.chars().peekable();
     while let Some(c) = chars.next() {

@@ -18,6 +18,9 @@ use crate::source::{Capability, SourceError, SourceSpec};
 /// Starts a MariaDB statement that contains semicolons.
 pub(super) const COMPOUND: &str = "BEGIN NOT ATOMIC";
 
+/// MySQL needs this to remove the persisted value of a TLS variable.
+const RESET_ALL: &str = "PERSIST_RO_VARIABLES_ADMIN";
+
 /// MariaDB rejects a hashed password with this code if it has to validate passwords.
 const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
 
@@ -98,8 +101,18 @@ fn administrative(server: &Server, global: &[&str], capabilities: &[Capability])
     let lacks_kill = capabilities.contains(&Capability::Kill) && !has_any(global, &[kill, superior]);
     let lacks_config =
         capabilities.contains(&Capability::Config) && server.provider.is_none() && !has_any(global, &[config, "SUPER"]);
-    let lacking = [(kill, lacks_kill), (config, lacks_config)].into_iter().filter(|(_, is_missing)| *is_missing);
-    lacking.map(|(privilege, _)| format!("{privilege} ON *.*")).collect()
+    let lacks_reset = capabilities.contains(&Capability::Config)
+        && server.flavor == Flavor::Mysql
+        && server.provider.is_none()
+        && !has_any(global, &[RESET_ALL]);
+    let all = [(kill, lacks_kill), (config, lacks_config), (RESET_ALL, lacks_reset)];
+    all.into_iter().filter(|(_, is_missing)| *is_missing).map(|(privilege, _)| format!("{privilege} ON *.*")).collect()
+}
+
+/// Whether the account may remove every kind of entry from `mysqld-auto.cnf`.
+pub(super) async fn may_reset_all(conn: &mut Conn) -> Result<bool, Error> {
+    let grants: Vec<String> = conn.query("SHOW GRANTS").await?;
+    Ok(has_any(&granted(&grants, "*.*"), &[RESET_ALL]))
 }
 
 /// The privileges that `EXPLAIN` lacks in the application's databases. A global grant would expose password hashes.

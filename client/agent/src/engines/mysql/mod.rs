@@ -74,6 +74,7 @@ use crate::transaction::apply_once;
 #[derive(Debug)]
 struct Mysql {
     spec: SourceSpec,
+    context: Context,
     /// Locked during a poll or a sample. There is no session before the first poll and after a failure.
     state: Mutex<(Option<Session>, Collectors)>,
 }
@@ -82,7 +83,8 @@ impl Mysql {
     fn new(spec: &SourceSpec, program: &Program, context: Context) -> Result<Self, String> {
         url::parse(spec)?;
         context.follow_configured(&error_log::FORMAT);
-        Ok(Self { spec: spec.clone(), state: Mutex::new((None, Collectors::new(spec, program, context))) })
+        let state = Mutex::new((None, Collectors::new(spec, program, context.clone())));
+        Ok(Self { spec: spec.clone(), context, state })
     }
 
     async fn open(&self) -> Result<Session, SourceError> {

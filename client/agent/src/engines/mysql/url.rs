@@ -10,6 +10,9 @@ use crate::source::SourceSpec;
 /// differently but quotes the expected name, so this is used as that name. The issuer is verified before the name.
 const ANY_HOST: &str = "NotValidForName";
 
+/// The protocol's limit. The driver would adopt the server's, which can be too low to read the settings and undo that.
+const PACKET_BYTES_MAX: usize = 1 << 30;
+
 /// Parses the source's URL. Returns the driver's options, and whether to fall back to plaintext if TLS is
 /// unavailable.
 pub(super) fn parse(spec: &SourceSpec) -> Result<(Opts, bool), String> {
@@ -51,6 +54,8 @@ pub(super) fn parse(spec: &SourceSpec) -> Result<(Opts, bool), String> {
         }
     };
     let falls_back = allows_plain && ssl.is_some();
+    let packet_bytes_max = opts.max_allowed_packet().or(Some(PACKET_BYTES_MAX));
     let opts = OptsBuilder::from_opts(opts).prefer_socket(false).stmt_cache_size(0).ssl_opts(ssl);
+    let opts = opts.max_allowed_packet(packet_bytes_max);
     Ok((opts.into(), falls_back))
 }

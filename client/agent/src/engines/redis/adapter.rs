@@ -9,10 +9,11 @@ use unum_sdk::config::{ConfigEntry, ConfigUpdate};
 
 use super::files::Files;
 use super::settings::{self, REPLICATION, refusal};
-use super::{Info, Redis, error_text, is_refusal, text};
+use super::{Info, Redis, error_text, is_refusal, next_start, text};
 use crate::config::file::redis_name;
+use crate::engines::rehearsal::{self, StartOption};
 use crate::readers::status::started_at_us;
-use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
+use crate::source::adapter::{Adapter, Changed, Fault, Goal, NextStart, Remarks, Snapshot, Target, Written};
 use crate::source::setting::{Setting, Value};
 use crate::source::{Persistence, Updated};
 
@@ -25,6 +26,11 @@ struct Connection<'a> {
     /// `edits`, before the values were set.
     earlier_edits: Option<Vec<ConfigEntry>>,
     has_rewritten_blindly: bool,
+    /// The reply to `INFO` at the last read.
+    info: String,
+    /// The files' directives at the last read, and before the values were set.
+    options: Option<Vec<StartOption>>,
+    earlier_options: Option<Vec<StartOption>>,
 }
 
 /// The reply to `INFO`, which is empty if the user may not run it.
@@ -60,6 +66,9 @@ impl Target for Redis {
             edits: None,
             earlier_edits: None,
             has_rewritten_blindly: false,
+            info: reply,
+            options: None,
+            earlier_options: None,
         }))
     }
 }
@@ -136,13 +145,15 @@ impl Adapter for Connection<'_> {
             };
             snapshot.add(keys, &entry.key, setting);
         }
-        self.edits = files.map(|files| entries.into_iter().filter(|entry| files.differs(entry)).collect());
+        self.edits = files.as_ref().map(|files| entries.into_iter().filter(|entry| files.differs(entry)).collect());
+        (self.options, self.info) = (files.map(|files| files.options), reply);
         Ok(snapshot)
     }
 
     async fn set(&mut self, updates: &[ConfigUpdate]) -> Result<Vec<Written>, Fault> {
         // Afterwards, the side effects of the change differ too.
         self.earlier_edits = self.edits.take();
+        self.earlier_options = self.options.take();
         let mut results = Vec::with_capacity(updates.len());
         for ConfigUpdate { request, .. } in updates {
             let result = settings::set(&mut self.connection, &request.key, &request.value).await;
@@ -180,6 +191,22 @@ impl Adapter for Connection<'_> {
             };
         }
         Ok(())
+    }
+
+    async fn test_start(&mut self, changes: &[Changed]) -> NextStart {
+        let options = [self.earlier_options.take(), self.options.take()];
+        match rehearsal::run(next_start::test(self.source, &self.info, changes, options)).await {
+            // `CONFIG SET` applies the same checks as a start.
+            NextStart::Untested(why) if changes.iter().all(|changed| !changed.is_static) => {
+                tracing::debug!(why, "relying on the running server's checks");
+                NextStart::Passes
+            }
+            NextStart::Omits(mut keys) => {
+                keys.retain(|key| changes.iter().any(|changed| changed.is_static && changed.key == *key));
+                NextStart::Omits(keys)
+            }
+            verdict => verdict,
+        }
     }
 
     async fn restore(&mut self, _: ChangeId, _: u32, goals: &[Goal]) -> Result<Remarks, Fault> {

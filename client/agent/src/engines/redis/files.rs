@@ -8,7 +8,8 @@ use unum_sdk::config::ConfigEntry;
 
 use super::Redis;
 use super::settings::bytes;
-use crate::config::file::{redis_directives, redis_name};
+use crate::config::file::{Format, redis_directives, redis_name};
+use crate::engines::rehearsal::StartOption;
 use crate::readers::metrics::matches;
 
 pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -16,15 +17,14 @@ pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// The limit on files, which also ends a cycle of includes.
 const FILES_MAX: usize = 100;
 
-/// Directives whose lines add up. For the others, the last one wins.
-const CUMULATIVE: [&str; 2] = ["client-output-buffer-limit", "save"];
-
 /// The arguments of each directive, by its [`redis_name`].
 #[derive(Default)]
 pub(super) struct Files {
     directives: BTreeMap<String, Vec<String>>,
     /// The name in each `user` directive.
     users: Vec<String>,
+    /// Each directive with its quoted arguments, in order.
+    pub options: Vec<StartOption>,
     count: usize,
 }
 
@@ -50,8 +50,8 @@ impl Files {
         self.count += 1;
         let contents = look(path, FILE_BYTES_MAX).ok().filter(|_| self.count <= FILES_MAX)?;
         for words in redis_directives(&String::from_utf8_lossy(&contents.bytes))? {
-            let (name, arguments) = words.split_first()?;
-            let name = redis_name(name);
+            let (written, arguments) = words.split_first()?;
+            let name = redis_name(written);
             if name == "include" {
                 included(Path::new(arguments.first()?))?.iter().try_for_each(|path| self.add(path))?;
                 continue;
@@ -59,7 +59,9 @@ impl Files {
             if name == "user" {
                 self.users.extend(arguments.first().cloned());
             }
-            let adds_up = CUMULATIVE.contains(&name.as_str()) && arguments.iter().all(|word| !word.is_empty());
+            let quoted: Vec<_> = arguments.iter().map(|word| quoted(word)).collect();
+            self.options.push((written.clone(), Some(quoted.join(" "))));
+            let adds_up = Format::Redis.adds_up(&name) && arguments.iter().all(|word| !word.is_empty());
             let known = self.directives.entry(name).or_default();
             if !adds_up {
                 known.clear();
@@ -73,10 +75,19 @@ impl Files {
     pub(super) fn persisted(&self, ConfigEntry { key, value, .. }: &ConfigEntry) -> Option<String> {
         let (written, running) = (self.directives.get(&redis_name(key))?.join(" "), value.clone().unwrap_or_default());
         let (in_file, in_effect) = (parts(key, &written), parts(key, &running));
-        // The server completes lists, and shows `dir` as an absolute path.
-        let is_same = key == "dir"
-            || (in_file.is_empty() == in_effect.is_empty()
-                && (in_file.is_subset(&in_effect) || in_effect.is_subset(&in_file)));
+        let is_same = match key.as_str() {
+            // The server shows an absolute path.
+            "dir" => true,
+            // The server adds the classes of clients that the file omits. A class's last line wins.
+            "client-output-buffer-limit" => {
+                let last = |limits: &[String]| -> BTreeMap<String, Vec<String>> {
+                    limits.chunks(4).map(|limit| (limit[0].clone(), limit.to_vec())).collect()
+                };
+                let in_effect = last(&in_effect);
+                last(&in_file).iter().all(|(class, limit)| in_effect.get(class) == Some(limit))
+            }
+            _ => in_file == in_effect,
+        };
         Some(if is_same { running } else { bytes(&written).map_or(written, |bytes| bytes.to_string()) })
     }
 
@@ -111,17 +122,27 @@ fn included(path: &Path) -> Option<BTreeSet<PathBuf>> {
     )
 }
 
+fn quoted(word: &str) -> String {
+    format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r"))
+}
+
 /// The words or flags of a value, in one spelling.
-fn parts(key: &str, value: &str) -> BTreeSet<String> {
+fn parts(key: &str, value: &str) -> Vec<String> {
     if key == "notify-keyspace-events" {
-        return value.replace('A', "g$lshzxetd").chars().map(String::from).collect();
+        let flags: BTreeSet<char> = value.replace('A', "g$lshzxetd").chars().collect();
+        return flags.into_iter().map(String::from).collect();
     }
     let part = |word: &str| match (bytes(word), word.parse::<f64>()) {
         (Some(bytes), _) => bytes.to_string(),
         (None, Ok(number)) => number.to_string(),
         _ => word.to_lowercase().replace("slave", "replica"),
     };
-    value.split_whitespace().map(part).collect()
+    let mut words: Vec<String> = value.split_whitespace().map(part).collect();
+    // The server shows flags in its own order.
+    if words.iter().all(|word| word.starts_with(char::is_alphabetic)) {
+        words.sort();
+    }
+    words
 }
 
 #[cfg(test)]
@@ -150,6 +171,9 @@ mod tests {
             ("maxmemory", "104857600", Some("104857600")),
             ("maxmemory", "0", Some("104857600")),
             ("save", "900 1 300 10", Some("900 1 300 10")),
+            ("save", "900 1", Some("900 1 300 10")),
+            ("save", "900 10 300 1", Some("900 1 300 10")),
+            ("notify-keyspace-events", "gKE", Some("KEA")),
             ("save", "", Some("900 1 300 10")),
             ("notify-keyspace-events", "AKE", Some("AKE")),
             ("dir", "/var/lib/redis", Some("/var/lib/redis")),

@@ -16,6 +16,7 @@ mod grants;
 mod info;
 mod kill;
 pub(super) mod log;
+mod next_start;
 mod refusals;
 mod replication;
 mod saved_user;

@@ -189,7 +189,7 @@ fn for_file(why: &str, value: &str, current: &str) -> Updated {
         }
         _ => value.to_owned(),
     };
-    Updated::only_in_file(why, canonical).not_validated("the server checks it only at startup")
+    Updated::only_in_file(why, canonical)
 }
 
 /// The server's spelling of a boolean or size that it did not accept, such as `true` or `64MiB`.

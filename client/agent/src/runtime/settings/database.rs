@@ -12,7 +12,8 @@ use unum_sdk::config::{ConfigOutcome, ConfigTransactions, ConfigUpdate, ReportDe
 use super::Setter;
 use super::file::{DatabaseFile, Running};
 use crate::runtime::poll::Numbered;
-use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
+use crate::source::adapter::{Adapter, Changed, Fault, Goal, NextStart, Remarks, Snapshot, Target, Written};
+use crate::source::setting::Settings;
 use crate::source::{Source, Updated};
 use crate::transaction::{Outcomes, Transactions};
 
@@ -54,7 +55,7 @@ impl Target for Database {
     async fn connect<'a>(&'a self) -> Result<Box<dyn Adapter + 'a>, String> {
         let server = self.source.target().ok_or("the source cannot change settings")?.connect().await?;
         let Some(file) = &self.file else { return Ok(server) };
-        Ok(Box::new(WithFile { server, file, running: Running::new() }))
+        Ok(Box::new(WithFile { server, file, running: Running::new(), effects: Vec::new() }))
     }
 }
 
@@ -64,6 +65,8 @@ struct WithFile<'a> {
     file: &'a Mutex<DatabaseFile>,
     /// As of the last read.
     running: Running,
+    /// The settings that have changed along with the requested ones.
+    effects: Vec<String>,
 }
 
 #[async_trait]
@@ -92,8 +95,27 @@ impl Adapter for WithFile<'_> {
 
     async fn persist(&mut self, updates: &[ConfigUpdate], results: &mut [Updated]) -> Result<(), Fault> {
         self.server.persist(updates, results).await?;
-        self.file.lock().await.persist(updates, results, &self.running).await;
+        let mut file = self.file.lock().await;
+        file.persist(updates, results, &self.running).await;
+        let kept = updates.iter().zip(results).filter(|(_, result)| result.settled == ConfigOutcome::Applied.into());
+        let keys: Vec<String> = kept.map(|(update, _)| update.request.key.clone()).collect();
+        if !keys.is_empty() && !self.effects.is_empty() {
+            file.persist_effects(&keys, &self.effects, &self.running).await;
+        }
         Ok(())
+    }
+
+    fn persists_effects(&self) -> bool {
+        self.server.persists_effects()
+    }
+
+    async fn persist_effects(&mut self, effects: &Settings) -> Result<(), Fault> {
+        self.effects = effects.keys().cloned().collect();
+        self.server.persist_effects(effects).await
+    }
+
+    async fn test_start(&mut self, changes: &[Changed]) -> NextStart {
+        self.server.test_start(changes).await
     }
 
     async fn restore(&mut self, change: ChangeId, attempt: u32, goals: &[Goal]) -> Result<Remarks, Fault> {

@@ -7,7 +7,7 @@ use unum_host::Program;
 use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigUpdate};
 
 use crate::config::file::{ConfigFile, Format, redis_name};
-use crate::config::option_files::{self, OptionFiles, Placement, Server};
+use crate::config::option_files::{OptionFiles, Placement, Server};
 use crate::readers::context::Context;
 use crate::readers::settings::spelled_like;
 use crate::runtime::poll::Numbered;
@@ -17,6 +17,9 @@ use crate::source::{Facts, Persistence, Updated};
 
 /// The running values of a source's settings.
 pub(super) type Running = BTreeMap<String, String>;
+
+/// The option files of a MySQL server, or why they were not read.
+type Options = Result<OptionFiles, &'static str>;
 
 #[derive(Debug)]
 pub(super) struct DatabaseFile {
@@ -32,14 +35,9 @@ fn format_of(source: &Numbered) -> Option<Format> {
 }
 
 /// The options that a MySQL server reads at startup.
-async fn option_files(context: &Context, path: &Path, running: &Running) -> Result<OptionFiles, &'static str> {
-    let setting = |key: &str| running.get(key).cloned().unwrap_or_default();
-    let (version, variables, path) = (setting("version"), running.keys().cloned().collect(), path.to_owned());
-    let pid_file = PathBuf::from(setting("datadir")).join(setting("pid_file"));
-    let read = context.read_files(move || {
-        let arguments = option_files::arguments(&pid_file).unwrap_or_default();
-        OptionFiles::read(Server { version, variables, arguments }, &path)
-    });
+async fn option_files(context: &Context, path: &Path, running: &Running) -> Options {
+    let (running, path) = (running.clone(), path.to_owned());
+    let read = context.read_files(move || OptionFiles::read(Server::running_with(&running), &path));
     read.await.ok_or("reading the server's option files did not finish; check their file system")
 }
 
@@ -59,7 +57,7 @@ pub(in crate::runtime) async fn add_option_values(source: &Numbered, entries: &[
         Ok(files) => {
             for (name, value) in files.values() {
                 if let Some((facts, running)) = facts.get_mut(&name).zip(running.get(&name)) {
-                    facts.persisted.get_or_insert_with(|| spelled_like(running, value));
+                    facts.persisted.get_or_insert_with(|| spelled_like(running, &value));
                 }
             }
         }
@@ -94,7 +92,7 @@ impl DatabaseFile {
         };
         let values: Vec<_> = open
             .iter()
-            .filter_map(|(update, result)| match placement(option_files.as_ref(), &update.request.key) {
+            .filter_map(|(update, result)| match self.placement(option_files.as_ref(), &update.request.key) {
                 Placement::Key(key) if !update.removes_override => Some((key, value(update, result))),
                 _ => None,
             })
@@ -102,7 +100,10 @@ impl DatabaseFile {
         let written = self.write(&values).await;
         for (update, result) in open {
             let (name, value) = (&update.request.key, value(update, result));
-            let is_added = match (placement(option_files.as_ref(), name), &written) {
+            let is_added = match (self.placement(option_files.as_ref(), name), &written) {
+                (Placement::Lines, _) if update.removes_override => {
+                    self.set_lines(option_files.as_ref(), name, &[]).await.map(|_| false).map_err(ConfigOutcome::Failed)
+                }
                 _ if update.removes_override => self.remove(name).await.map(|()| false).map_err(ConfigOutcome::Failed),
                 (Placement::Key(key), Ok((existing, refused))) => {
                     refused.get(&key).cloned().map_or(Ok(!existing.contains(&folded(&key))), Err)
@@ -110,6 +111,10 @@ impl DatabaseFile {
                 (Placement::Key(_), Err(outcome)) => Err(outcome.clone()),
                 (Placement::End, _) => {
                     self.file.append_server_option(name, &value).await.map(|()| true).map_err(ConfigOutcome::Failed)
+                }
+                (Placement::Lines, _) => {
+                    let lines = self.format.and_then(|format| format.lines_for(name, &value)).unwrap_or_default();
+                    self.set_lines(option_files.as_ref(), name, &lines).await.map_err(ConfigOutcome::Failed)
                 }
                 (Placement::Overridden(why), _) => Err(ConfigOutcome::Rejected(why)),
             };
@@ -141,6 +146,28 @@ impl DatabaseFile {
         }
     }
 
+    /// Writes the side effects that the option files contradict. The server derives the others again when it starts.
+    /// MySQL has its own entries for `keys`, but checks the files' values against each other, so their lines follow.
+    pub(super) async fn persist_effects(&mut self, keys: &[String], effects: &[String], running: &Running) {
+        let option_files = self.option_files(running).await;
+        let Some(Ok(files)) = &option_files else { return };
+        let written = files.values();
+        let contradicted = |name: &String| {
+            let (value, written) = running.get(name).zip(written.get(name))?;
+            (spelled_like(value, written) != *value).then(|| (name.clone(), value))
+        };
+        let mut due: Vec<_> = effects.iter().filter_map(contradicted).collect();
+        if !due.is_empty() {
+            due.extend(keys.iter().filter_map(contradicted));
+        }
+        for (name, value) in due {
+            // The test of the next start reports what comes of a failure.
+            if let Err(why) = self.put(option_files.as_ref(), &name, &Value::Text(value.clone())).await {
+                tracing::warn!(name, ?why, "cannot persist the side effect of a change");
+            }
+        }
+    }
+
     /// Adds the file's lines for `keys`, and on MySQL their values at the next start.
     pub(super) async fn add_lines(&mut self, keys: &[String], settings: &mut Settings, running: &Running) {
         let option_files = self.option_files(running).await;
@@ -148,9 +175,13 @@ impl DatabaseFile {
         let values = option_files.iter().flatten().flat_map(OptionFiles::values).collect::<BTreeMap<_, _>>();
         for key in keys {
             let Some(setting) = settings.get_mut(key) else { continue };
-            setting.line = match (&entries, placement(option_files.as_ref(), key)) {
+            setting.line = match (&entries, self.placement(option_files.as_ref(), key)) {
                 (Err(_), _) => Value::Unknown,
                 (Ok(entries), Placement::Key(name)) => line(self.format, entries, &name),
+                (Ok(_), Placement::Lines) => match self.file.lines(key, groups(option_files.as_ref())).await {
+                    Ok(lines) => (!lines.is_empty()).then(|| lines.join("\n")).into(),
+                    Err(_) => Value::Unknown,
+                },
                 (Ok(_), _) if matches!(option_files, Some(Err(_))) => Value::Unknown,
                 (Ok(_), Placement::End | Placement::Overridden(_)) => Value::Absent,
             };
@@ -166,7 +197,7 @@ impl DatabaseFile {
     pub(super) async fn restore(&mut self, goals: &[Goal], running: &Running, remarks: &mut Remarks) {
         let mut now = Settings::new();
         for goal in goals {
-            now.extend(goal.is_requested.then(|| (goal.key.clone(), goal.now.clone())));
+            now.extend((goal.wanted.line != Value::Unknown).then(|| (goal.key.clone(), goal.now.clone())));
         }
         let keys = Vec::from_iter(now.keys().cloned());
         self.add_lines(&keys, &mut now, running).await;
@@ -175,29 +206,58 @@ impl DatabaseFile {
             if now.get(key).is_none_or(|now| now.line == wanted.line || now.line == Value::Unknown) {
                 continue;
             }
-            let restored = match (&wanted.line, placement(option_files.as_ref(), key)) {
-                (Value::Unknown, _) => Ok(()),
-                (Value::Absent, _) => self.remove(key).await.map_err(ConfigOutcome::Rejected),
-                (Value::Text(value), Placement::Key(name)) => self.file.set(&name, value).await.map(drop),
-                (Value::Text(value), Placement::End) => {
-                    self.file.append_server_option(key, value).await.map_err(ConfigOutcome::Rejected)
-                }
-                (Value::Text(_), Placement::Overridden(why)) => Err(ConfigOutcome::Rejected(why)),
-            };
+            let restored = self.put(option_files.as_ref(), key, &wanted.line).await;
             if let Err(ConfigOutcome::Rejected(why) | ConfigOutcome::Failed(why)) = restored {
                 remarks.insert(key.clone(), ConfigOutcome::Rejected(why));
             }
         }
     }
 
+    /// Writes or removes the line of one setting.
+    async fn put(&mut self, option_files: Option<&Options>, key: &str, line: &Value) -> Result<(), ConfigOutcome> {
+        let written = match (line, self.placement(option_files, key)) {
+            (Value::Unknown, _) => Ok(()),
+            (_, Placement::Lines) => {
+                let lines = Vec::from_iter(line.text().unwrap_or_default().lines().map(str::to_owned));
+                self.set_lines(option_files, key, &lines).await.map(drop)
+            }
+            (Value::Absent, _) => self.remove(key).await,
+            (Value::Text(value), Placement::Key(name)) => return self.file.set(&name, value).await.map(drop),
+            (Value::Text(value), Placement::End) => self.file.append_server_option(key, value).await,
+            (Value::Text(_), Placement::Overridden(why)) => Err(why),
+        };
+        written.map_err(ConfigOutcome::Rejected)
+    }
+
+    /// Replaces the lines of a setting whose lines add up. Returns whether it had none.
+    async fn set_lines(&mut self, option_files: Option<&Options>, key: &str, lines: &[String]) -> Result<bool, String> {
+        let is_added = self.file.lines(key, groups(option_files)).await?.is_empty();
+        self.file.set_lines(key, lines, groups(option_files)).await.map(|()| is_added)
+    }
+
+    fn placement(&self, option_files: Option<&Options>, name: &str) -> Placement {
+        match option_files {
+            None if self.format.is_some_and(|format| format.adds_up(name)) => Placement::Lines,
+            None => Placement::Key(name.to_owned()),
+            Some(Ok(files)) => files.placement(name),
+            Some(Err(why)) => Placement::Overridden((*why).to_owned()),
+        }
+    }
+
     /// Removes the line that [`Self::persist`] has added for a setting.
     async fn remove(&mut self, name: &str) -> Result<(), String> {
-        let group = if self.format == Some(Format::MySql) { "mysqld." } else { "" };
-        self.file.remove(&format!("{group}{name}")).await
+        if self.format == Some(Format::MySql) {
+            return self.file.remove(&format!("mysqld.{name}")).await;
+        }
+        // `CONFIG REWRITE` renames the line of an alias.
+        for entry in self.file.read().await?.iter().filter(|entry| redis_name(&entry.key) == redis_name(name)) {
+            self.file.remove(&entry.key).await?;
+        }
+        Ok(())
     }
 
     /// `None` unless the file has MySQL's format.
-    async fn option_files(&mut self, running: &Running) -> Option<Result<OptionFiles, &'static str>> {
+    async fn option_files(&mut self, running: &Running) -> Option<Options> {
         if self.format != Some(Format::MySql) {
             return None;
         }
@@ -218,15 +278,12 @@ impl DatabaseFile {
     }
 }
 
-fn placement(option_files: Option<&Result<OptionFiles, &'static str>>, name: &str) -> Placement {
-    match option_files {
-        None => Placement::Key(name.to_owned()),
-        Some(Ok(files)) => files.placement(name),
-        Some(Err(why)) => Placement::Overridden((*why).to_owned()),
-    }
+/// Selects the groups that a MySQL server reads.
+fn groups(option_files: Option<&Options>) -> impl Fn(&str) -> bool {
+    move |group| matches!(option_files, Some(Ok(files)) if files.reads_group(group))
 }
 
-/// The value of the line `name`. A directive with several lines, such as `save`, is not edited.
+/// The value of the line `name`. A directive that is repeated by mistake is not edited.
 fn line(format: Option<Format>, entries: &[ConfigEntry], name: &str) -> Value {
     if entries.iter().any(|entry| entry.key.strip_suffix("[0]") == Some(name)) {
         return Value::Unknown;

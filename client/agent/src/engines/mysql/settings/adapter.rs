@@ -9,15 +9,19 @@ use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_sdk::config::ConfigUpdate;
 
 use super::change::{self, Sent, assign, code, current, quoted_name, refused};
-use super::{LOADS_PERSISTED, is_dynamic, is_valid_name, persisted, variables};
+use super::next_start::Options;
+use super::{LOADS_PERSISTED, is_dynamic, is_valid_name, next_start, nulls, persisted, variables};
+use crate::config::option_files::{self, OptionFiles};
 use crate::engines::mysql::Mysql;
 use crate::engines::mysql::connection::connect_plain;
 use crate::engines::mysql::flavor::Flavor;
+use crate::engines::mysql::grants::may_reset_all;
 use crate::engines::mysql::session::{Session, error_text, is_refusal, rows};
+use crate::engines::rehearsal;
 use crate::readers::rows::text;
 use crate::readers::settings::{is_adjusted, spelled_like};
-use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
-use crate::source::setting::{Setting, Value};
+use crate::source::adapter::{Adapter, Changed, Fault, Goal, NextStart, Remarks, Snapshot, Target, Written};
+use crate::source::setting::{Setting, Settings, Value};
 use crate::source::{Persistence, SourceError, Updated};
 
 /// Replication positions. They advance by themselves, and must never be set back as a side effect.
@@ -31,6 +35,9 @@ const DISCONNECTED: [u16; 3] = [1053, 1927, 4031];
 const PLAIN_CLIENT: &str = "SELECT 1 FROM performance_schema.threads \
     WHERE CONNECTION_TYPE = 'TCP/IP' AND PROCESSLIST_ID <> CONNECTION_ID() LIMIT 1";
 
+/// The beginnings of the names of MySQL's TLS variables. The server reads them before its other persisted values.
+const TLS_PREFIXES: [&str; 4] = ["admin_ssl_", "admin_tls_", "ssl_", "tls_"];
+
 struct Connection<'a> {
     source: &'a Mysql,
     session: Session,
@@ -38,6 +45,10 @@ struct Connection<'a> {
     /// What `SET GLOBAL` has accepted for each key.
     literals: BTreeMap<String, String>,
     loads_persisted: bool,
+    /// The variables as of the last read.
+    running: BTreeMap<String, String>,
+    /// The options of the next start before the write, or why they are unknown.
+    earlier_options: Result<Options, String>,
     /// Whether logins without TLS are checked too. Decided before the change.
     checks_plain_logins: Option<bool>,
 }
@@ -78,6 +89,8 @@ impl Target for Mysql {
             is_borrowed,
             literals,
             loads_persisted: true,
+            running: BTreeMap::new(),
+            earlier_options: Ok(Options::default()),
             checks_plain_logins: None,
         }))
     }
@@ -91,31 +104,61 @@ async fn log_in_plain(source: &Mysql) -> Result<bool, SourceError> {
     result.map(|()| true).map_err(SourceError::from)
 }
 
+/// Runs `SET` with a value that is text or NULL.
+async fn assign_value(conn: &mut Conn, scope: &str, name: &str, value: &Value) -> Result<(), Error> {
+    match value {
+        Value::Text(text) => assign(conn, scope, name, text).await.map(drop),
+        Value::Absent => conn.query_drop(format!("SET {scope} {name} = NULL")).await,
+        Value::Unknown => Ok(()),
+    }
+}
+
 /// Restores one variable. The entry goes first, because `SET PERSIST` also sets the running value.
 async fn restore(conn: &mut Conn, flavor: Flavor, goal: &Goal) -> Result<(), Error> {
-    let (name, running) = (quoted_name(&goal.key), goal.wanted.running.text());
+    let (name, running) = (quoted_name(&goal.key), &goal.wanted.running);
     let entry = goal.entry().filter(|_| flavor == Flavor::Mysql && !goal.wanted.is_static);
     let mut is_running_due = goal.running().is_some();
     let mut written = Ok(());
     if let Some(entry) = entry {
-        let exact = match entry.text() {
-            None => conn.query_drop(format!("RESET PERSIST IF EXISTS {name}")).await,
-            Some(value) if Some(value) == running => assign(conn, "PERSIST", &name, value).await.map(drop),
-            Some(value) => assign(conn, "PERSIST_ONLY", &name, value).await.map(drop),
+        // The table of entries shows NULL as empty.
+        let is_running = entry.text().is_some_and(|text| text == running.text().unwrap_or_default());
+        written = match entry {
+            Value::Absent => conn.query_drop(format!("RESET PERSIST IF EXISTS {name}")).await,
+            _ if is_running => assign_value(conn, "PERSIST", &name, running).await,
+            _ => assign_value(conn, "PERSIST_ONLY", &name, entry).await,
         };
         // `PERSIST_ONLY`, and for some variables `RESET PERSIST`, need PERSIST_RO_VARIABLES_ADMIN.
-        written = match (exact, entry.text().or(running)) {
-            (Err(error), Some(value)) if is_refusal(&error) => {
-                is_running_due = true;
-                assign(conn, "PERSIST", &name, value).await.map(drop)
-            }
-            (exact, _) => exact,
-        };
+        if written.as_ref().is_err_and(is_refusal) {
+            is_running_due = true;
+            assign_value(conn, "PERSIST", &name, if *entry == Value::Absent { running } else { entry }).await?;
+        }
     }
-    if let Some(value) = running.filter(|_| is_running_due) {
-        assign(conn, "GLOBAL", &name, value).await?;
+    if is_running_due {
+        assign_value(conn, "GLOBAL", &name, running).await?;
     }
     written
+}
+
+fn is_tls(flavor: Flavor, key: &str) -> bool {
+    flavor == Flavor::Mysql && TLS_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+}
+
+impl Connection<'_> {
+    async fn start_options(&mut self) -> Result<Options, String> {
+        let (Session { conn, server, .. }, Mysql { spec, context, .. }) = (&mut self.session, self.source);
+        if server.provider.is_some() || !context.options().is_local(spec) {
+            return Err("the server is on another host".into());
+        }
+        let (running, path) = (self.running.clone(), spec.config_file.clone());
+        let read = move || OptionFiles::of_start(option_files::Server::running_with(&running), path.as_deref());
+        let options = context.read_files(read).await.flatten();
+        let given = options.ok_or("the agent cannot read all of the server's option files")?;
+        let entries = persisted(conn, server).await.map_err(|error| error_text(&error))?;
+        let entries = entries.ok_or("the account cannot read performance_schema.persisted_variables")?;
+        // An empty entry may stand for NULL, which the test leaves at its default.
+        let loaded = entries.into_iter().filter(|(_, value)| self.loads_persisted && !value.is_empty());
+        Ok(Options { given, persisted: loaded.map(|(name, value)| (name, Some(value))).collect() })
+    }
 }
 
 #[async_trait]
@@ -129,6 +172,20 @@ impl Adapter for Connection<'_> {
             .filter_map(|row| Some((text(row, "variable_name")?, text(row, "value").unwrap_or_default(), row)))
             .collect();
         let loads = !values.iter().any(|(name, value, _)| name == LOADS_PERSISTED && value == "OFF");
+        let may_be_null = values.iter().filter(|(name, value, row)| {
+            server.flavor != Flavor::Tidb
+                && value.is_empty()
+                && is_valid_name(name)
+                && is_dynamic(server.flavor, name, row)
+        });
+        let nulls = match server.flavor {
+            Flavor::Mysql => {
+                let names: Vec<&str> = may_be_null.map(|(name, ..)| name.as_str()).collect();
+                nulls(conn, &names).await.map_err(|error| fault(&error))?
+            }
+            _ => may_be_null.filter(|(.., row)| text(row, "value").is_none()).map(|(name, ..)| name.clone()).collect(),
+        };
+        self.running = values.iter().map(|(name, value, _)| (name.clone(), value.clone())).collect();
         let mut snapshot = Snapshot { started_at_us: server.started_at_us, ..Snapshot::default() };
         for (name, value, row) in values {
             // The other servers of a TiDB cluster change its variables too.
@@ -140,7 +197,7 @@ impl Adapter for Connection<'_> {
             let setting = Setting {
                 persisted: entry.text().filter(|_| loads).map(|entry| spelled_like(&value, entry)),
                 is_static: !is_dynamic(server.flavor, &name, row),
-                running: Value::Text(value),
+                running: if nulls.contains(&name) { Value::Absent } else { Value::Text(value) },
                 entry,
                 line: Value::Absent,
             };
@@ -151,6 +208,9 @@ impl Adapter for Connection<'_> {
     }
 
     async fn set(&mut self, updates: &[ConfigUpdate]) -> Result<Vec<Written>, Fault> {
+        if self.session.server.flavor != Flavor::Tidb {
+            self.earlier_options = self.start_options().await;
+        }
         let Session { conn, server, .. } = &mut self.session;
         let has_file = self.source.spec.config_file.is_some();
         let mut results = Vec::with_capacity(updates.len());
@@ -171,6 +231,9 @@ impl Adapter for Connection<'_> {
                     continue;
                 }
                 updated.details.canonical = actual;
+                if is_tls(server.flavor, key) {
+                    updated.warn("connections use the earlier value until a restart or ALTER INSTANCE RELOAD TLS");
+                }
                 self.literals.insert(key.clone(), literal);
             }
             results.push(Written::Done(updated));
@@ -209,6 +272,19 @@ impl Adapter for Connection<'_> {
             {
                 continue;
             }
+            // An entry with the earlier value is no substitute for its removal: the server then ignores its generated
+            // certificates.
+            if is_tls(server.flavor, &update.request.key)
+                && !may_reset_all(conn).await.map_err(|error| fault(&error))?
+            {
+                (result.settled.lasting, result.is_startup_option) = (Persistence::Lost, false);
+                result.warn(&format!(
+                    "the value was not persisted, because a rollback could not remove it; GRANT \
+                     PERSIST_RO_VARIABLES_ADMIN ON *.* TO {};",
+                    server.user
+                ));
+                continue;
+            }
             if answered(conn.query_drop(format!("SET PERSIST {name} = {literal}")).await)?.is_err() {
                 result.settled.lasting = Persistence::Lost;
             }
@@ -217,6 +293,29 @@ impl Adapter for Connection<'_> {
             }
         }
         Ok(())
+    }
+
+    fn persists_effects(&self) -> bool {
+        self.session.server.flavor != Flavor::Tidb
+    }
+
+    /// MySQL replays its entries with `SET`, which has the same side effects. Only an entry that undoes one must change.
+    async fn persist_effects(&mut self, effects: &Settings) -> Result<(), Fault> {
+        for (key, setting) in effects.iter().filter(|(_, setting)| setting.entry.text().is_some()) {
+            let persisted = assign_value(&mut self.session.conn, "PERSIST", &quoted_name(key), &setting.running).await;
+            persisted.map_err(|error| fault(&error))?;
+        }
+        Ok(())
+    }
+
+    async fn test_start(&mut self, changes: &[Changed]) -> NextStart {
+        // TiDB keeps its variables in the cluster's data.
+        if self.session.server.flavor == Flavor::Tidb {
+            return NextStart::Passes;
+        }
+        let (before, next) = (self.earlier_options.clone(), self.start_options().await);
+        let (context, server, running) = (&self.source.context, &self.session.server, &self.running);
+        rehearsal::run(async { next_start::test(context, server, running, changes, [before?, next?]).await }).await
     }
 
     async fn restore(&mut self, _: ChangeId, _: u32, goals: &[Goal]) -> Result<Remarks, Fault> {

@@ -73,7 +73,7 @@ pub(super) async fn set(
                 let why = format!("mysqld-auto.cnf overrides config_file; run on the database: RESET PERSIST {name};");
                 return Ok((Updated::rejected(why), None));
             }
-            return Ok((startup::prepare(server, key, &value, &before, &error_text(&error)).await, None));
+            return Ok((startup::prepare(server, key, &value, &before, &error_text(&error)), None));
         }
         Err(error) if code(&error) == Some(READ_ONLY) => {
             return Ok((Updated::only_in_file(&error_text(&error), value), None));
@@ -115,6 +115,15 @@ fn without_unit(key: &str, value: &str, current: &str) -> String {
     parse_size(value).filter(|_| has_unit).map_or_else(|| value.to_owned(), |bytes| bytes.to_string())
 }
 
+fn quoted(value: &str) -> String {
+    format!("'{}'", value.replace('\\', "\\\\").replace('\'', "''").replace('\n', "\\n"))
+}
+
+/// The likeliest literal for a value.
+pub(super) fn literal_of(value: &str) -> String {
+    if value.parse::<f64>().is_ok_and(f64::is_finite) { value.to_owned() } else { quoted(value) }
+}
+
 /// Runs `SET` with a `scope` such as `GLOBAL`, and returns the literal that the server accepted. MySQL does not publish
 /// the types of variables, so this tries each literal that the value can stand for.
 pub(super) async fn assign(
@@ -123,9 +132,8 @@ pub(super) async fn assign(
     name: &str,
     value: &str,
 ) -> Result<String, mysql_async::Error> {
-    let quoted = format!("'{}'", value.replace('\\', "\\\\").replace('\'', "''"));
-    let is_number = value.parse::<f64>().is_ok_and(f64::is_finite);
-    let first = if is_number { value.to_owned() } else { quoted.clone() };
+    let (first, quoted) = (literal_of(value), quoted(value));
+    let is_number = first != quoted;
     let error = match conn.query_drop(format!("SET {scope} {name} = {first}")).await {
         Err(error) if code(&error).is_some_and(|code| WRONG_VALUE.contains(&code)) => error,
         result => return result.map(|()| first),

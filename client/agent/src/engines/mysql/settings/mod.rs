@@ -1,9 +1,11 @@
 //! Reading MySQL system variables.
 //!
 //! `adapter` changes them, with `change` for the rules of single values and `startup` for those that need a restart.
+//! `next_start` has the last check.
 
 mod adapter;
 mod change;
+mod next_start;
 mod startup;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -200,6 +202,13 @@ async fn booleans(conn: &mut Conn, variables: &[Named]) -> Result<Vec<String>, m
         .filter(|(_, value)| matches!(value, Value::Text(text) if text == "0" || text == "1"))
         .map(|(name, _)| name)
         .collect())
+}
+
+/// Those of the variables `names` that are NULL. MySQL shows them as empty.
+async fn nulls(conn: &mut Conn, names: &[&str]) -> Result<Vec<String>, mysql_async::Error> {
+    let items: String = names.iter().map(|name| format!(", @@GLOBAL.{name} IS NULL AS `{name}`")).collect();
+    let row = rows(conn, &format!("SELECT NULL{items}")).await?.concat();
+    Ok(names.iter().filter(|name| text(&row, name).as_deref() == Some("1")).map(|name| (*name).to_owned()).collect())
 }
 
 fn is_valid_name(name: &str) -> bool {

@@ -46,6 +46,16 @@ impl Login {
     /// Connects to `database`, by default the URL's. Rereads the password and the certificates, which may have been
     /// rotated. If no host is usable, returns the last one's error.
     pub(super) async fn open(&self, database: Option<&str>, search_path: &[String]) -> Result<Session, OpenError> {
+        self.open_with(database, search_path, "").await
+    }
+
+    /// Like [`Self::open`], with further options for the server process, such as `-c name=value`.
+    pub(super) async fn open_with(
+        &self,
+        database: Option<&str>,
+        search_path: &[String],
+        options: &str,
+    ) -> Result<Session, OpenError> {
         let hosts = hosts::of(&self.url.config).map_err(failed)?;
         let password = self.spec.password().await.map_err(failed)?.map(String::into_bytes);
         let password = password.or_else(|| self.url.config.get_password().map(<[u8]>::to_vec));
@@ -58,6 +68,9 @@ impl Login {
                 config.application_name(APPLICATION).connect_timeout(self.spec.timeout);
                 if let Some(database) = database {
                     config.dbname(database);
+                }
+                if !options.is_empty() {
+                    config.options(format!("{} {options}", self.url.config.get_options().unwrap_or_default()));
                 }
                 let note = match &password {
                     Some(password) => {

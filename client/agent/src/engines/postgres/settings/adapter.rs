@@ -6,25 +6,31 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use tokio_postgres::Error;
 use unum_proto::model::{ChangeId, ConfigOutcome};
+use unum_sdk::DiagnosticCode;
 use unum_sdk::config::ConfigUpdate;
 
 use super::change::{Plan, refused};
 use super::files::{Access, Files, ONE_ROW};
-use super::parameter::{Parameter, is_list, needs_reset};
+use super::next_start;
+use super::parameter::{Parameter, is_list, list_elements, needs_reset};
 use super::reload_log::Mark;
-use super::values::elements;
+use super::values::{elements, number};
 use super::{PER_TRANSACTION, SETTINGS};
 use crate::engines::postgres::Postgres;
 use crate::engines::postgres::quoting::{literal, quoted};
-use crate::engines::postgres::session::{Session, error_text};
+use crate::engines::postgres::session::{OpenError, Session, error_text};
+use crate::engines::rehearsal::{self, StartOption};
 use crate::readers::rows::text;
 use crate::source::Updated;
-use crate::source::adapter::{Adapter, Fault, Goal, Remarks, Snapshot, Target, Written};
+use crate::source::adapter::{Adapter, Changed, Fault, Goal, NextStart, Remarks, Snapshot, Target, Written};
 use crate::source::setting::Value;
 
 /// How long to wait for a reload, and the pause between checks.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
 const RELOAD_PAUSE: Duration = Duration::from_millis(10);
+
+/// Settings that end a session, however busy it is.
+const SESSION_LIMITS: [&str; 2] = ["idle_session_timeout", "transaction_timeout"];
 
 /// By lowercase name.
 type Parameters = BTreeMap<String, Parameter>;
@@ -33,6 +39,8 @@ struct Connection<'a> {
     source: &'a Postgres,
     session: Session,
     is_borrowed: bool,
+    /// Whether the session has turned off the [`SESSION_LIMITS`], which hides the server's values from it.
+    is_shielded: bool,
     access: Access,
     /// Whether the last read has seen the configuration files.
     sees_files: bool,
@@ -40,6 +48,9 @@ struct Connection<'a> {
     concerns_new_sessions: bool,
     /// After a reload whose complaints have not been read: where its lines begin, if the log can be read.
     reload: Option<Option<Mark>>,
+    /// The files' values before the write, and the entries that it has written.
+    earlier_values: Option<BTreeMap<String, String>>,
+    written: Vec<(String, Option<String>)>,
     unchecked: BTreeSet<&'static str>,
 }
 
@@ -72,10 +83,32 @@ async fn parameters(session: &Session) -> Result<Parameters, Fault> {
     Ok(rows.into_iter().map(Parameter).map(|parameter| (parameter.get("name").to_lowercase(), parameter)).collect())
 }
 
+/// Opens a session without the [`SESSION_LIMITS`]. A server refuses the names that its version lacks, and a pooler all.
+async fn open_shielded(source: &Postgres) -> Option<Session> {
+    for known in [&SESSION_LIMITS[..], &SESSION_LIMITS[..1]] {
+        let options: Vec<_> = known.iter().map(|name| format!("-c {name}=0")).collect();
+        match source.login.open_with(None, &source.context.options().search_path, &options.join(" ")).await {
+            Ok(session) => return Some(session),
+            Err(why) => tracing::debug!(%why, "cannot open a session without time limits"),
+        }
+    }
+    None
+}
+
 #[async_trait]
 impl Target for Postgres {
     async fn connect<'a>(&'a self) -> Result<Box<dyn Adapter + 'a>, String> {
-        let opened = self.open(None).await;
+        let (opened, is_shielded) = match self.open(None).await {
+            // An earlier change may be what ends the sessions.
+            Err(OpenError::Failed(why))
+                if !matches!(why.code(), DiagnosticCode::AuthenticationFailed | DiagnosticCode::Timeout) =>
+            {
+                let shielded = open_shielded(self).await;
+                let is_shielded = shielded.is_some();
+                (shielded.ok_or(OpenError::Failed(why)), is_shielded)
+            }
+            opened => (opened, false),
+        };
         let is_borrowed = opened.is_err();
         let session = match opened {
             Ok(session) => session,
@@ -86,29 +119,92 @@ impl Target for Postgres {
             source: self,
             session,
             is_borrowed,
+            is_shielded,
             access,
             sees_files: false,
             concerns_new_sessions: false,
             reload: None,
+            earlier_values: None,
+            written: Vec::new(),
             unchecked: BTreeSet::new(),
         }))
     }
 }
 
 impl Connection<'_> {
-    /// Replaces the keys whose values reach only new sessions with the rows of one.
+    /// Switches to a session that cannot be ended by a change of `keys`.
+    async fn shield(&mut self, keys: &[String]) {
+        let is_threatened = keys.iter().any(|key| SESSION_LIMITS.contains(&key.to_lowercase().as_str()));
+        if is_threatened
+            && !self.is_shielded
+            && !self.is_borrowed
+            && let Some(session) = open_shielded(self.source).await
+        {
+            std::mem::replace(&mut self.session, session).close().await;
+            self.is_shielded = true;
+        }
+    }
+
+    /// The values that the files give the next start. If the role cannot read them, they follow from the running values.
+    async fn file_values(&self, running: &Parameters) -> Result<Option<BTreeMap<String, String>>, Fault> {
+        if let Some(files) = Files::read(&self.session, &self.access).await.map_err(|error| fault(&error))? {
+            return Ok(Some(files.into_values()));
+        }
+        let is_written = |name: &String| self.written.iter().any(|(written, _)| written == name);
+        if running.iter().any(|(name, one)| one.get("pending_restart") == "t" && !is_written(name)) {
+            return Ok(None);
+        }
+        let loaded = running.iter().filter(|(_, parameter)| parameter.get("source") == "configuration file");
+        let mut values: BTreeMap<_, _> = loaded.map(|(name, one)| (name.clone(), one.get("reset_val"))).collect();
+        values.extend(self.written.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))));
+        Ok(Some(values))
+    }
+
+    async fn test(&mut self, changes: &[Changed]) -> Result<NextStart, String> {
+        let text = |(Fault::Refused(why) | Fault::Unreachable(why)): Fault| why;
+        let running = parameters(&self.session).await.map_err(text)?;
+        let of = |changed: &Changed| running.get(&changed.key.to_lowercase());
+        if changes.iter().all(|changed| of(changed).is_some_and(next_start::is_independent)) {
+            return Ok(NextStart::Passes);
+        }
+        let (Some(before), Some(next)) = (self.earlier_values.take(), self.file_values(&running).await.map_err(text)?)
+        else {
+            return Err("other values wait for a restart, and the role cannot read pg_file_settings".into());
+        };
+        let options = [before, next].map(|mut values| {
+            let fixed = running.iter().filter(|(_, parameter)| parameter.get("source") == "command line");
+            values.extend(fixed.map(|(name, parameter)| (name.clone(), parameter.get("reset_val"))));
+            values.into_iter().map(|(name, value)| (name, Some(value))).collect::<Vec<StartOption>>()
+        });
+        let has_grown = |changed: &Changed| {
+            let unit = of(changed).map(|parameter| parameter.get("unit")).filter(|unit| !unit.is_empty());
+            let old = of(changed).and_then(|parameter| parameter.get("reset_val").parse::<f64>().ok());
+            number(&changed.value, unit.as_deref(), true).zip(old).is_some_and(|(new, old)| new >= old)
+        };
+        let may_conflict = changes.iter().any(|changed| changed.is_static && !has_grown(changed));
+        let segment_bytes = running.get("wal_segment_size").and_then(|size| size.get("reset_val").parse().ok());
+        let segment_bytes = segment_bytes.ok_or("the server does not show its wal_segment_size")?;
+        Ok(rehearsal::run(next_start::test(self.source, &self.session, changes, options, segment_bytes, may_conflict))
+            .await)
+    }
+
+    /// Replaces the keys whose values this session does not get with the rows of a new one.
     async fn renew(&mut self, parameters_now: &mut Parameters, keys: &[String]) -> Result<(), Fault> {
         let mut names: Vec<_> = keys.iter().map(|key| key.to_lowercase()).collect();
-        names.retain(|name| parameters_now.get(name).is_some_and(Parameter::is_for_new_sessions));
+        names.retain(|name| {
+            (self.is_shielded && SESSION_LIMITS.contains(&name.as_str()))
+                || parameters_now.get(name).is_some_and(Parameter::is_for_new_sessions)
+        });
         if names.is_empty() {
             return Ok(());
         }
         self.concerns_new_sessions = true;
-        let failed = |why| Fault::Refused(format!("a new connection failed with this value: {why}"));
-        let session = self.source.open(None).await.map_err(failed)?;
+        let failed = |why: String| Fault::Refused(format!("a new connection failed with this value: {why}"));
+        let session = self.source.open(None).await.map_err(|why| failed(why.to_string()))?;
         let renewed = parameters(&session).await;
         session.close().await;
-        parameters_now.extend(renewed?.into_iter().filter(|(name, _)| names.contains(name)));
+        let renewed = renewed.map_err(|(Fault::Refused(why) | Fault::Unreachable(why))| failed(why))?;
+        parameters_now.extend(renewed.into_iter().filter(|(name, _)| names.contains(name)));
         Ok(())
     }
 
@@ -139,7 +235,7 @@ impl Connection<'_> {
         let name = key.split('.').map(quoted).collect::<Vec<_>>().join(".");
         let change = match value {
             Some(list) if is_list(key) && !elements(list).is_empty() => {
-                let literals: Vec<_> = elements(list).iter().map(|element| literal(element)).collect();
+                let literals: Vec<_> = list_elements(key, list).iter().map(|element| literal(element)).collect();
                 format!("SET {name} = {}", literals.join(", "))
             }
             Some(_) if is_list(key) => format!("SET {name} = ''"),
@@ -173,6 +269,7 @@ impl Connection<'_> {
 #[async_trait]
 impl Adapter for Connection<'_> {
     async fn read(&mut self, keys: &[String]) -> Result<Snapshot, Fault> {
+        self.shield(keys).await;
         let mut all = parameters(&self.session).await?;
         if let Err(fault) = self.renew(&mut all, keys).await {
             tracing::debug!(?fault, "using the values of the kept session");
@@ -182,8 +279,12 @@ impl Adapter for Connection<'_> {
         let mut snapshot = Snapshot { started_at_us: self.session.server.started_at_us, ..Snapshot::default() };
         for parameter in all.values() {
             let name = parameter.get("name");
+            let mut setting = parameter.setting(files.as_ref());
+            if self.is_shielded && SESSION_LIMITS.contains(&name.as_str()) && parameter.is_overridden() {
+                setting.running = Value::Unknown;
+            }
             if !PER_TRANSACTION.contains(&name.as_str()) {
-                snapshot.add(keys, &name, parameter.setting(files.as_ref()));
+                snapshot.add(keys, &name, setting);
                 snapshot.pending_edits.extend(parameter.has_pending_edit(files.as_ref()).then_some(name));
             }
         }
@@ -191,7 +292,13 @@ impl Adapter for Connection<'_> {
     }
 
     async fn set(&mut self, updates: &[ConfigUpdate]) -> Result<Vec<Written>, Fault> {
-        let before = parameters(&self.session).await?;
+        let mut before = parameters(&self.session).await?;
+        if self.is_shielded {
+            let keys: Vec<_> = updates.iter().map(|update| update.request.key.clone()).collect();
+            self.renew(&mut before, &keys).await?;
+        }
+        self.written.clear();
+        self.earlier_values = self.file_values(&before).await?;
         let (mut plans, mut entries) = (Vec::new(), Vec::new());
         for update in updates {
             let key = &update.request.key;
@@ -214,6 +321,8 @@ impl Adapter for Connection<'_> {
             plans.push(plan.map(|plan| (plan, parameter)));
         }
         let errors = self.write(&entries).await?;
+        let written = entries.iter().filter(|entry| !errors.contains_key(&entry.name));
+        self.written = written.map(|entry| (entry.name.to_lowercase(), entry.value.clone())).collect();
         let names: Vec<_> = entries.into_iter().map(|entry| entry.name).collect();
         let mut now = parameters(&self.session).await?;
         self.renew(&mut now, &names).await?;
@@ -246,6 +355,10 @@ impl Adapter for Connection<'_> {
             self.unchecked.insert("the server's complaints about the reload (its log cannot be read)");
         }
         complaints.unwrap_or_default()
+    }
+
+    async fn test_start(&mut self, changes: &[Changed]) -> NextStart {
+        self.test(changes).await.unwrap_or_else(NextStart::Untested)
     }
 
     async fn restore(&mut self, _: ChangeId, _: u32, goals: &[Goal]) -> Result<Remarks, Fault> {

@@ -20,7 +20,6 @@ pub(super) struct Plan {
     /// In the server's notation.
     pub native: String,
     number: Option<f64>,
-    is_validated: bool,
     unit_warning: Option<String>,
     removes_override: bool,
 }
@@ -38,16 +37,14 @@ impl Plan {
             Ok(parsed) => parsed,
             Err(why) => return Ok(Err(why)),
         };
-        let mut is_validated = before.get("vartype") != "string";
         if before.get("name") == "shared_preload_libraries" {
             let missing = missing_libraries(session, &native).await?;
-            if let Some(missing) = missing.as_ref().filter(|missing| !missing.is_empty()) {
+            if let Some(missing) = missing.filter(|missing| !missing.is_empty()) {
                 return Ok(Err(format!(
                     "the server has no library {}; check the name or install it",
                     missing.join(", ")
                 )));
             }
-            is_validated = missing.is_some();
         }
         if before.is_overridden() {
             return Ok(Err(format!(
@@ -63,7 +60,7 @@ impl Plan {
             )));
         }
         let unit_warning = before.unit_warning(value, &native);
-        Ok(Ok(Self { native, number, is_validated, unit_warning, removes_override: update.removes_override }))
+        Ok(Ok(Self { native, number, unit_warning, removes_override: update.removes_override }))
     }
 
     /// The outcome if `ALTER SYSTEM` fails.
@@ -78,7 +75,7 @@ impl Plan {
 
     /// The result, given the setting before the write and after the reload.
     pub(super) fn result(self, before: &Parameter, now: &Parameter, server: &Server) -> Written {
-        let Self { native, number, is_validated, unit_warning, removes_override } = self;
+        let Self { native, number, unit_warning, removes_override } = self;
         let (name, is_pending) = (now.get("name"), now.get("pending_restart") == "t");
         // After a rollback, the value is the one from the remaining files.
         if !is_pending && !removes_override && now.is_adjusted(&native, number) {
@@ -95,16 +92,12 @@ impl Plan {
             false => (ConfigOutcome::Applied, now.get("value")),
         };
         let mut updated = Updated::new(outcome, Persistence::Kept, Some(published(&now.0, value)));
-        if is_pending && !is_validated && !removes_override {
-            updated = updated.not_validated("PostgreSQL checks it fully only at startup");
-        }
         let sets_libraries = name.ends_with("_preload_libraries") && !removes_override;
         let dropped = if sets_libraries { dropped_libraries(&before.get("value"), &native) } else { None };
         let is_lowered = number.zip(now.get("reset_val").parse::<f64>().ok()).is_some_and(|(new, old)| new < old);
         let standby = (server.is_standby && is_lowered && HOT_STANDBY_LIMITS.contains(&name.as_str()))
             .then(|| format!("this standby will not start until its primary runs with {native} or less"));
-        let warnings = [unit_warning, dropped, standby, updated.details.warning.take()];
-        updated.details.warning = warnings.into_iter().flatten().reduce(|first, second| format!("{first}; {second}"));
+        [unit_warning, dropped, standby].into_iter().flatten().for_each(|warning| updated.warn(&warning));
         Written::Done(updated)
     }
 }

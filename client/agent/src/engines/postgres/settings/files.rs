@@ -94,4 +94,9 @@ impl Files {
     pub(super) fn get(&self, name: &str) -> Option<&FileEntry> {
         self.0.get(&name.to_lowercase())
     }
+
+    /// The value that wins, by lowercase name.
+    pub(super) fn into_values(self) -> BTreeMap<String, String> {
+        self.0.into_iter().map(|(name, entry)| (name, entry.value)).collect()
+    }
 }

@@ -1,11 +1,13 @@
 //! Reading PostgreSQL settings.
 //!
-//! `adapter` changes them, with `change` for the rules of single values and `reload_log` for the server's complaints.
+//! `adapter` changes them, with `change` for the rules of single values, `reload_log` for the server's complaints and
+//! `next_start` for the last check.
 //! `parameter` and `files` describe their running and persisted values, and `values` parses units and lists.
 
 mod adapter;
 mod change;
 mod files;
+mod next_start;
 mod parameter;
 mod preload;
 mod reload_log;

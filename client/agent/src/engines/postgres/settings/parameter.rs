@@ -5,28 +5,53 @@ use unum_sdk::config::SettingFacts;
 
 use super::files::{AUTO_FILE, FileEntry, Files};
 use super::published;
-use super::values::{elements, number, shown, shown_list};
+use super::values::{elements, names, number, shown, shown_list};
 use crate::readers::rows::{Named, text};
-use crate::readers::settings::{is_adjusted, spelled_like};
+use crate::readers::settings::is_adjusted;
 use crate::source::setting::{Setting, Value};
 
 /// `pg_settings` prints real numbers with six significant digits.
 const REAL_PRECISION: f64 = 1e-5;
 
-/// The list-valued settings whose elements are quoted separately, other than library lists. The server does not expose
-/// which settings these are.
-const LISTS: [&str; 3] = ["search_path", "temp_tablespaces", "unix_socket_directories"];
+/// The settings that list SQL names. The server does not expose which settings are lists.
+const NAME_LISTS: [&str; 2] = ["search_path", "temp_tablespaces"];
 
-/// Settings for which the server shows other words than a file has, such as `ISO, DMY` for `european`.
-const REWORDED: [&str; 3] = ["DateStyle", "TimeZone", "log_timezone"];
+/// The words that a file may have for those that the server shows in `DateStyle`.
+const DATE_STYLES: [(&str, &str); 5] =
+    [("noneuro", "mdy"), ("us", "mdy"), ("euro", "dmy"), ("postgres", "postgres"), ("default", "")];
 
+/// Whether the elements of a setting are quoted separately.
 pub(super) fn is_list(name: &str) -> bool {
-    name.ends_with("_libraries") || LISTS.contains(&name)
+    name.ends_with("_libraries") || name == "unix_socket_directories" || NAME_LISTS.contains(&name)
+}
+
+/// The elements of such a list, as the server reads them.
+pub(super) fn list_elements(name: &str, value: &str) -> Vec<String> {
+    if NAME_LISTS.contains(&name) { names(value) } else { elements(value) }
+}
+
+/// Whether the text in a file gives a setting its running value. The server keeps most texts as they are.
+fn is_same_text(name: &str, running: &str, written: &str) -> bool {
+    let (lower_running, lower_written) = (running.to_lowercase(), written.to_lowercase());
+    match name {
+        _ if is_list(name) => list_elements(name, running) == list_elements(name, written),
+        "DateStyle" => lower_written.split(',').map(str::trim).all(|word| {
+            let shown = DATE_STYLES.iter().find(|(start, _)| word.starts_with(start)).map_or(word, |(_, shown)| shown);
+            lower_running.contains(shown)
+        }),
+        // An offset in hours is shown as a POSIX zone.
+        "TimeZone" | "log_timezone" => lower_running == lower_written || running.starts_with('<'),
+        "client_encoding" => true,
+        "default_text_search_config" => lower_running.rsplit('.').next() == lower_written.rsplit('.').next(),
+        // These show a question mark or an escape for each byte outside ASCII.
+        "application_name" if !written.is_ascii() => true,
+        _ => running.trim_end_matches('/') == written.trim_end_matches('/'),
+    }
 }
 
 /// Whether the value is an empty list that `ALTER SYSTEM` cannot write: it would become one file with an empty name.
 pub(super) fn needs_reset(name: &str, value: &str) -> bool {
-    is_list(name) && elements(value).is_empty() && !matches!(name, "search_path" | "temp_tablespaces")
+    is_list(name) && elements(value).is_empty() && !NAME_LISTS.contains(&name)
 }
 
 /// A setting's row of `pg_settings`.
@@ -100,7 +125,7 @@ impl Parameter {
             ("bool", _) => if lower.starts_with(['t', 'y', '1']) || lower == "on" { "on" } else { "off" }.to_owned(),
             ("enum", Some(on)) => if on { "on" } else { "off" }.to_owned(),
             ("enum", _) if matches!(lower.as_str(), "archive" | "hot_standby") => "replica".to_owned(),
-            _ if self.is_list() => shown_list(&elements(native)),
+            _ if self.is_list() => shown_list(&list_elements(&self.get("name"), native)),
             _ => native.to_owned(),
         }
     }
@@ -112,7 +137,7 @@ impl Parameter {
             (Some((sent, actual)), "real") => (sent - actual).abs() > sent.abs() * REAL_PRECISION,
             (Some((sent, actual)), _) => sent.round() != actual,
             (None, "bool" | "enum") => is_adjusted(native, &self.get("value")),
-            // A list that is missing from `LISTS` has become a single name.
+            // A list that `is_list` does not know has become a single name.
             (None, _) if !self.is_list() => native.contains(',') && self.get("value") == format!("\"{native}\""),
             (None, _) => self.needs_reset(native) && !self.get("value").is_empty(),
         }
@@ -201,7 +226,7 @@ impl Parameter {
                     && !word.eq_ignore_ascii_case(&running)
                     && (word != "on" || running == "off")
             }
-            _ => !REWORDED.contains(&self.get("name").as_str()) && spelled_like(&running, value) != running,
+            _ => !is_same_text(&self.get("name"), &running, value),
         }
     }
 }

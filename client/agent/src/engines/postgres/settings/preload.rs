@@ -1,5 +1,6 @@
 //! Adds `pg_stat_statements` to the libraries that the server loads at its next start.
 
+use super::files::{Access, Files};
 use super::values::{elements, shown_list};
 use crate::engines::postgres::PROGRAMS;
 use crate::engines::postgres::quoting::literal;
@@ -14,10 +15,6 @@ const LIBRARY: &str = "pg_stat_statements";
 const FACTS: &str = "SELECT EXISTS (SELECT FROM pg_settings WHERE name = 'pg_stat_statements.max') AS is_loaded, \
     EXISTS (SELECT FROM pg_available_extensions WHERE name = 'pg_stat_statements') AS is_available, \
     source = 'command line' AS is_fixed FROM pg_settings WHERE name = 'shared_preload_libraries'";
-
-/// Reads the files, which may list libraries that wait for a restart.
-const LIBRARIES: &str =
-    "SELECT setting FROM pg_file_settings WHERE lower(name) = 'shared_preload_libraries' ORDER BY seqno DESC LIMIT 1";
 
 pub(in crate::engines::postgres) async fn preload_statistics(
     session: &Session,
@@ -37,8 +34,15 @@ pub(in crate::engines::postgres) async fn preload_statistics(
     if let Some((_, remedy)) = obstacles.into_iter().find(|(applies, _)| *applies) {
         return Err(format!("cannot preload {LIBRARY}; {remedy}").into());
     }
-    let row = session.rows(LIBRARIES).await?.concat();
-    let mut libraries = elements(text_ref(&row, "setting").unwrap_or_default());
+    // The files may list libraries that wait for a restart.
+    let Some(files) = Files::read(session, &Access::read(session).await?).await? else {
+        return Err(format!(
+            "cannot preload {LIBRARY}, because the server cannot read all of its configuration files; correct the \
+             errors in pg_file_settings, and repeat the command"
+        )
+        .into());
+    };
+    let mut libraries = elements(files.get("shared_preload_libraries").map_or("", |entry| &entry.value));
     let mut changes = Vec::new();
     if !libraries.iter().any(|path| path.trim_end_matches(".so").rsplit('/').next() == Some(LIBRARY)) {
         let before = shown_list(&libraries);

@@ -25,6 +25,9 @@ const RELOAD: &str = "received SIGHUP, reloading configuration files";
 /// The words that PostgreSQL's style guide prescribes for failures, and the summary of a failed part of a reload.
 const FAILURES: [&str; 4] = ["could not", "invalid", "unrecognized", "not reloaded"];
 
+/// The logging collector's complaint. It keeps its file, but the postmaster would not start.
+const NO_LOG_FILE: &str = "could not open log file";
+
 /// The process ID and the message in a line of `jsonlog`, `csvlog` and `stderr`.
 static FORMATS: LazyLock<[Regex; 3]> = LazyLock::new(|| {
     [
@@ -115,7 +118,8 @@ fn complaints_in(log: &str) -> Option<Vec<String>> {
     // The lines about changed parameters quote their values, which can contain any word.
     let is_complaint =
         |message: &str| !message.starts_with("parameter ") && FAILURES.iter().any(|words| message.contains(words));
-    let complaints = lines.filter(|(pid, message)| *pid == postmaster && is_complaint(message));
+    let complaints = lines
+        .filter(|(pid, message)| (*pid == postmaster && is_complaint(message)) || message.starts_with(NO_LOG_FILE));
     Some(complaints.map(|(_, message)| message.replace("\"\"", "\"").replace("\\\"", "\"")).collect())
 }
 

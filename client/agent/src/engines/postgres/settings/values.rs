@@ -49,8 +49,17 @@ pub(super) fn shown(number: i64, unit: Option<&str>) -> String {
     in_units.unwrap_or_else(|| number.to_string())
 }
 
-/// Splits a list such as `"$user", public` into unquoted elements.
+/// Splits a list of files such as `"my library", auto_explain` into unquoted elements.
 pub(super) fn elements(list: &str) -> Vec<String> {
+    split(list, false)
+}
+
+/// Splits a list of SQL names such as `"$user", Public`. A name without quotes is in lowercase.
+pub(super) fn names(list: &str) -> Vec<String> {
+    split(list, true)
+}
+
+fn split(list: &str, folds: bool) -> Vec<String> {
     let mut elements = vec![String::new()];
     let mut is_quoted = false;
     let mut chars = list.chars().peekable();
@@ -61,6 +70,7 @@ pub(super) fn elements(list: &str) -> Vec<String> {
             '"' => is_quoted = !is_quoted,
             ',' if !is_quoted => elements.push(String::new()),
             c if c.is_whitespace() && !is_quoted => {}
+            c if folds && !is_quoted => last.push(c.to_ascii_lowercase()),
             c => last.push(c),
         }
     }
@@ -95,6 +105,7 @@ mod tests {
         ] {
             assert_eq!(elements(list), expected, "{list}");
         }
+        assert_eq!(names(r#"Sales, "Sales", Öl"#), ["sales", "Sales", "Öl"]);
     }
 
     #[test]
