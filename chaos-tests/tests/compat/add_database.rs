@@ -95,7 +95,13 @@ impl Host {
             database.query("DROP ROLE unum_collector")?;
             let check = self.run("agent --check", "")?;
             ensure!(check.code == Some(1) && check.stdout.contains("as unum_collector: FAILS"), "{check:?}");
-            self.succeeds(&allow, "")?;
+            database.query("CREATE FUNCTION peek() RETURNS int SECURITY DEFINER LANGUAGE sql AS 'SELECT 1'")?;
+            let notes = self.run(&allow, "")?.stderr;
+            ensure!(notes.contains("privileges: public.peek().") && !notes.contains("temp_file_limit"), "{notes}");
+            let settings = database.query("SELECT rolconfig FROM pg_roles WHERE rolname = 'unum_collector'")?;
+            assert_eq!(settings, "{temp_file_limit=100MB}");
+            database.query("ALTER ROLE unum_collector RESET ALL")?;
+            ensure!(self.run(&allow, "")?.stderr.contains("SET temp_file_limit"), "an older role has no limit");
         }
         let create = format!("CREATE COLLECTOR who ON TYPE {node_type} EVERY '1m' AS 'SELECT CURRENT_USER AS name'");
         self.cluster.client(1)?.query(&create).await?;
@@ -379,6 +385,40 @@ async fn configure_fails_if_the_command_line_overrides_the_libraries() -> Result
     host.rejects(&arguments, "", "on the server's command line")?;
     assert_eq!(database.query("SELECT count(*) FROM pg_file_settings WHERE name = 'shared_preload_libraries'")?, "0");
     assert!(host.succeeds("database list", "")?.contains("postgres"), "the entry is saved");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn configure_keeps_the_libraries_that_a_syntax_error_hides() -> Result<()> {
+    let Some(mut database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
+    database.query("ALTER SYSTEM SET shared_preload_libraries = auto_explain")?;
+    database.stop()?;
+    database.serve_without_libraries().await?;
+    let (file, entries) = (database.path("data/postgresql.conf"), database.path("data/postgresql.auto.conf"));
+    let before = std::fs::read_to_string(&entries)?;
+    std::fs::write(&file, std::fs::read_to_string(&file)? + "work_mem = 4 MB MB\n")?;
+    let arguments = format!("postgres://127.0.0.1:{} --admin postgres --configure", database.port);
+    Host::start().await?.rejects(&arguments, "", "correct the errors in pg_file_settings")?;
+    assert_eq!(std::fs::read_to_string(&entries)?, before);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn slow_table_is_only_a_warning() -> Result<()> {
+    let Some(database) = Database::start_current(Kind::Postgres, &["--allow_system_table_mods=on"]).await? else {
+        return Ok(());
+    };
+    // The function outlasts the server's time limit too, as a saturated host does.
+    database.query(
+        "ALTER VIEW pg_prepared_xacts RENAME TO real_xacts; CREATE FUNCTION stall() RETURNS SETOF real_xacts \
+         LANGUAGE plpgsql AS $$ BEGIN LOOP BEGIN PERFORM pg_sleep(1); EXCEPTION WHEN query_canceled THEN END; END LOOP; END $$; \
+         CREATE VIEW pg_catalog.pg_prepared_xacts AS SELECT * FROM stall(); GRANT SELECT ON pg_prepared_xacts TO PUBLIC",
+    )?;
+    let host = Host::start().await?;
+    let added = host.run(&format!("database add postgres://127.0.0.1:{} --admin postgres", database.port), "")?;
+    ensure!(added.code == Some(0) && added.stderr.contains("no answer in time"), "{added:?}");
     Ok(())
 }
 

@@ -92,7 +92,7 @@ fn cell<'a>(table: &TableSnapshot, row: &'a Row, column: &str) -> &'a str {
 }
 
 /// The text without literals, quotes, case or white space. Lists of two or more values or rows are collapsed.
-fn normalized(sql: &str, dialect: Dialect) -> String {
+pub(super) fn normalized(sql: &str, dialect: Dialect) -> String {
     static RULES: LazyLock<[(Regex, &str); 5]> = LazyLock::new(|| {
         [
             (r"\$\d+|(?-u:\b)null(?-u:\b)", "?"),

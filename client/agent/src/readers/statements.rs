@@ -276,6 +276,14 @@ impl Poll {
     }
 }
 
+/// Marks the statements that `is_collector` selects as no part of the application's workload.
+pub(crate) fn mark_collectors(rows: &mut [Named], is_collector: impl Fn(&Named) -> bool) {
+    for row in rows.iter_mut().filter(|row| is_collector(row)) {
+        row.retain(|(name, _)| name != "is_monitoring");
+        row.push(("is_monitoring".to_owned(), true.into()));
+    }
+}
+
 /// Recognizes the agent's statement by its text, if the server cannot tell who ran it.
 fn mark_monitoring(mut row: Named) -> Named {
     static MONITORING: LazyLock<Regex> = LazyLock::new(|| Regex::new(MONITORING_PATTERN).expect("a valid pattern"));

@@ -12,11 +12,13 @@ use super::manifest::Manifest;
 use super::poll::{self, Numbered};
 use super::{settings, warnings};
 use crate::engines::remedies;
-use crate::source::{Capability, Reading, SourceError, within};
+use crate::source::{Capability, Missing, Reading, SourceError, within};
 
 /// The time limit for generating a grant script. It is long because finding the missing privileges visits every
 /// database of a PostgreSQL server.
 pub(crate) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
+
+const TIMEOUT_REMEDY: &str = "raise timeout, or omit the table from tables";
 
 /// Writes one line of the report.
 pub type Print = fn(&str) -> Result<(), Error>;
@@ -109,16 +111,31 @@ async fn show_script(source: &Numbered, print: Print) -> Result<(), Error> {
     database.script_lines(&script).iter().try_for_each(|line| print(line))
 }
 
-pub(crate) async fn read(source: &Numbered) -> Result<Reading, SourceError> {
-    let mut poll = poll::run(source, &source.wanted).await?;
-    if let Some(table) = poll.interrupted_at {
-        return Err(format!("no answer for {table} in time; raise timeout, or omit the table from tables").into());
+async fn read(source: &Numbered) -> Result<Reading, SourceError> {
+    match read_until_timeout(source).await? {
+        (reading, None) => Ok(reading),
+        (_, Some(table)) => Err(format!("no answer for {table} in time; {TIMEOUT_REMEDY}").into()),
     }
+}
+
+/// Like [`read`], but a table that is too slow only counts as missing.
+pub(crate) async fn read_partly(source: &Numbered) -> Result<Reading, SourceError> {
+    let (mut reading, slow) = read_until_timeout(source).await?;
+    if let Some(table) = slow {
+        tracing::warn!("{} did not answer for {table} in time, so later tables were not checked", source.node);
+        reading.missing.push(Missing::new(table, "no answer in time", format!("if it persists, {TIMEOUT_REMEDY}")));
+    }
+    Ok(reading)
+}
+
+/// Also returns the table during which the time ran out.
+async fn read_until_timeout(source: &Numbered) -> Result<(Reading, Option<&'static str>), SourceError> {
+    let mut poll = poll::run(source, &source.wanted).await?;
     if let Some(only_table) = poll.reading.missing.first().filter(|_| source.engine.needs_all_tables()) {
         return Err(only_table.to_string().into());
     }
     source.context.add_evidence(&source.program, &source.wanted, true, &mut poll.reading).await;
-    Ok(poll.reading)
+    Ok((poll.reading, poll.interrupted_at))
 }
 
 /// Prints the available and missing tables of a reading.

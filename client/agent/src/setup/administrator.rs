@@ -197,7 +197,14 @@ impl Administrator {
                 return Err("the command does not allow collectors".into());
             }
             Request::CreateForCollectors(access, password) => {
-                Value::Bool(self.create(&collectors::user_of(&self.target), &password, &access).await?)
+                let user = collectors::user_of(&self.target);
+                let is_created = self.create(&user, &password, &access).await?;
+                // This needs a superuser. The command then prints the statement.
+                if is_created && let Err(why) = self.call(access.timeout, self.own_login(&access)?.confine(&user)).await
+                {
+                    tracing::debug!(%why, "cannot limit the collectors' account");
+                }
+                Value::Bool(is_created)
             }
             Request::Grant { access, password, exclude_databases, allow_kill } => {
                 let options = Options { exclude_databases, ..Options::default() };

@@ -247,6 +247,9 @@ pub async fn allow(
     if needs_account {
         collectors::allow(file, (&edited.node, edited.number), admin.as_ref(), note).await?;
     }
+    if args.capabilities.contains(&Capability::Collectors) {
+        collectors::review(&file.find(&node)?, edited.number, program, note).await?;
+    }
     Ok(has_granted || needs_account || !changes.is_empty())
 }
 
@@ -302,7 +305,7 @@ async fn grant<'a>(
 async fn gaps(database: &Entry, program: &Program) -> Result<Vec<Missing>, SourceError> {
     let sources = database.node.numbered(Some(program))?;
     let source = sources.get(database.number).ok_or("the file has changed; try again")?;
-    let mut gaps = check::read(source).await?.missing;
+    let mut gaps = check::read_partly(source).await?.missing;
     gaps.extend(source.context.unavailable_data());
     Ok(gaps)
 }

@@ -1,6 +1,7 @@
 //! Opts a database in to `CREATE COLLECTOR`: creates an account without privileges, and adds it to the source.
 
 use toml_edit::{InlineTable, Value};
+use unum_host::Program;
 use unum_sdk::{DiagnosticCode, Error};
 
 use super::add::{new_password, path_value};
@@ -10,9 +11,9 @@ use super::source_edit::{Change, changed};
 use super::target::{Target, sanitize};
 use crate::engines::Database;
 use crate::readers::collector::Account;
-use crate::runtime::check::Print;
+use crate::runtime::check::{Print, SCRIPT_TIMEOUT};
 use crate::runtime::manifest::NodeSpec;
-use crate::source::Secret;
+use crate::source::{Secret, within};
 
 const PASSWORD_VARIABLE: &str = "UNUM_COLLECTOR_PASSWORD";
 
@@ -85,4 +86,17 @@ pub(super) async fn allow(
     let caution = check_kind(target.database)?;
     note(&format!("Collectors now run on {} as {user}. Grant that account what they may read.", name(node)))?;
     note(&format!("Their results are not redacted: {caution}."))
+}
+
+/// Tells what the account of the source with this index can do without any grant.
+pub(super) async fn review(node: &NodeSpec, number: usize, program: &Program, note: Print) -> Result<(), Error> {
+    let source = &node.sources[number];
+    let Some((account, database)) = source.options.collector.as_ref().zip(source.engine.database()) else {
+        return Ok(());
+    };
+    let accounts = database.accounts(&source.spec, &source.options, program).map_err(Error::Refused)?;
+    match within(SCRIPT_TIMEOUT, accounts.reach_of(&account.user)).await {
+        Ok(notes) => notes.iter().try_for_each(|text| note(text)),
+        Err(why) => note(&format!("warning: cannot check what {} may do: {why}", account.user)),
+    }
 }

@@ -60,6 +60,16 @@ pub(crate) trait Accounts: Send + Sync {
         self.create(user, password).await
     }
 
+    /// Limits what the queries of the collectors' new account can cost the server.
+    async fn confine(&self, _user: &str) -> Result<(), SourceError> {
+        Ok(())
+    }
+
+    /// What the collectors' account can do without any grant, in sentences for the user.
+    async fn reach_of(&self, _user: &str) -> Result<Vec<String>, SourceError> {
+        Ok(Vec::new())
+    }
+
     /// Whether the server listens on this port of 127.0.0.1.
     async fn listens_on_loopback(&self, _port: u16) -> Result<bool, SourceError> {
         Ok(false)

@@ -1,6 +1,8 @@
 //! `CREATE COLLECTOR` on real servers.
 
 mod fleet;
+mod meaning;
+mod pooler;
 mod safety;
 mod values;
 

@@ -15,6 +15,7 @@ const POSTGRES: &[(&str, &str)] = &[
     ("INSERT INTO shop.t VALUES (2) RETURNING n", "one query"),
     ("WITH w AS (INSERT INTO shop.t VALUES (2) RETURNING n) TABLE w", "data-modifying"),
     ("SELECT n FROM shop.t FOR SHARE", "read-only transaction"),
+    ("SELECT pg_logical_emit_message(true, 'p', 'x') AS a", "wrote to the database"),
     ("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'postgres'", "to terminate"),
     ("SELECT set_config('statement_timeout', '0', false), pg_sleep(60)", "did not finish within 2s"),
     ("SELECT generate_series(1, 1000000) AS n", "more than 1000 rows"),

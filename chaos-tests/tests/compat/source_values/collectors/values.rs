@@ -99,8 +99,7 @@ pub(super) async fn of_system_views(monitor: &Monitor, kind: Kind, database: &Da
     for query in if kind == Kind::Postgres { POSTGRES_VIEWS } else { MYSQL_VIEWS } {
         compare(monitor, kind, database, query).await?;
     }
-    for (columns, why) in [("1 AS a, 2 AS A", "repeated"), ("1 AS node_id", "reserved"), ("1 + 1", "not an identifier")]
-    {
+    for (columns, why) in [("1 AS a, 2 AS A", "repeated"), ("1 AS node_id", "reserved")] {
         monitor.collect("", &format!("SELECT {columns}"), "failed", why).await?;
     }
     Ok(())

@@ -1,10 +1,11 @@
 //! Runs a collector on MySQL or MariaDB.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use mysql_async::consts::{ColumnFlags, ColumnType};
 use mysql_async::prelude::Queryable;
-use mysql_async::{Column, Conn, Error, IoError, Value};
+use mysql_async::{Column, Conn, Error, IoError, Row, Value};
 use mysql_common::proto::codec::error::PacketCodecError;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio_util::sync::CancellationToken;
@@ -27,6 +28,10 @@ use crate::source::SourceSpec;
 const ER_NO_SUCH_THREAD: u16 = 1094;
 const DEPRECATIONS: [u32; 2] = [1287, 1681];
 const BINARY_CHARSET: u16 = 63;
+
+/// A zone's offset changes only at a quarter of an hour.
+const ZONE_STEP_S: i64 = 900;
+const ZONE_STEPS_PER_QUERY: usize = 32;
 
 /// The largest packet that the driver buffers. Numbers take more space as text than in a stored row.
 const PACKET_BYTES_MAX: usize = 2 * ROW_BYTES_MAX;
@@ -128,7 +133,8 @@ async fn prepare_session(conn: &mut Conn, account: &Account, collector: &Collect
     }
     // Version 0 keeps MySQL's cache of table statistics, as in its own client.
     defaults::configure(conn, flavor, 0, Duration::from_millis(collector.timeout_ms) + SERVER_GRACE).await?;
-    conn.query_drop("SET SESSION time_zone = '+00:00', innodb_lock_wait_timeout = 1, net_write_timeout = 2").await?;
+    // The server's views fail if their constants meet another collation than its default.
+    conn.query_drop("SET NAMES utf8mb4, SESSION innodb_lock_wait_timeout = 1, net_write_timeout = 2").await?;
     conn.query_drop("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED, READ ONLY").await?;
     if !collector.database.is_empty() {
         conn.query_drop(format!("USE {}", identifier(&collector.database))).await?;
@@ -168,7 +174,27 @@ async fn query(
         answer.loss =
             warning.map(|(.., text)| format!("the server warns: {}", String::from_utf8_lossy(text))).or(answer.loss);
     }
+    convert_times(conn, &mut answer).await.map_err(&mut failed)?;
     Ok(answer)
+}
+
+/// Converts the times from the session's zone to UTC. Only the server knows that zone's rules.
+async fn convert_times(conn: &mut Conn, answer: &mut Answer) -> Result<(), Error> {
+    let step_of = |us: i64| us.div_euclid(ZONE_STEP_S * 1_000_000);
+    let steps = Vec::from_iter(answer.times().map(|us| step_of(*us)).collect::<BTreeSet<_>>());
+    let mut offsets_s = BTreeMap::new();
+    for batch in steps.chunks(ZONE_STEPS_PER_QUERY) {
+        // Each number of items would be another digest in the server's statistics.
+        let items = batch.iter().cycle().take(ZONE_STEPS_PER_QUERY).map(|step| {
+            let local = format!("TIMESTAMP '1970-01-01 00:00:00' + INTERVAL {} SECOND", step * ZONE_STEP_S);
+            format!("TIMESTAMPDIFF(SECOND, {local}, CONVERT_TZ({local}, @@time_zone, '+00:00'))")
+        });
+        let row: Option<Row> = conn.query_first(format!("SELECT {}", items.collect::<Vec<_>>().join(", "))).await?;
+        let offset = |at: usize| row.as_ref().and_then(|row| row.get_opt::<i64, _>(at)?.ok());
+        offsets_s.extend(batch.iter().enumerate().filter_map(|(at, step)| Some((*step, offset(at)?))));
+    }
+    answer.times().for_each(|us| *us += offsets_s.get(&step_of(*us)).map_or(0, |seconds| seconds * 1_000_000));
+    Ok(())
 }
 
 fn is_too_large(error: &Error) -> bool {

@@ -14,9 +14,9 @@ use unum_proto::model::Value;
 use super::flavor::Flavor;
 use super::gaps::Parts;
 use super::session::{integer, named, rows};
-use super::status::{STATEMENT_TOTALS, Status};
+use super::status::Status;
 use crate::readers::context::Context;
-use crate::readers::rows::{Named, text};
+use crate::readers::rows::{Named, text, text_ref};
 use crate::source::{SourceSpec, now_us};
 
 /// After reading the counters, pause for `PAUSE_FACTOR` times the duration of the read, up to a maximum number of
@@ -111,7 +111,7 @@ impl Errors {
         let is_unchanged = self.before.as_ref().is_some_and(|before| Some(before.failures) == failures);
         let began = Instant::now();
         if !is_unchanged && self.next_read.is_none_or(|next| began >= next) {
-            let mut now = observe(parts, context, failures).await?;
+            let mut now = observe(parts, status, context, failures).await?;
             if let Some(before) = self.before.take() {
                 self.next_read = Some(began + (began.elapsed() * PAUSE_FACTOR).min(spec.interval * PAUSE_POLLS_MAX));
                 let before = if now.failures < before.failures { Observed::default() } else { before };
@@ -146,16 +146,28 @@ impl Errors {
     }
 }
 
-async fn observe(parts: &mut Parts<'_>, context: &Context, settled: Option<u64>) -> Result<Observed, Error> {
-    let counters = rows(parts.conn, if parts.server.flavor == Flavor::Mysql { BY_CODE } else { BY_STATEMENT }).await?;
+async fn observe(
+    parts: &mut Parts<'_>,
+    status: &mut Status,
+    context: &Context,
+    settled: Option<u64>,
+) -> Result<Observed, Error> {
+    let mut counters =
+        rows(parts.conn, if parts.server.flavor == Flavor::Mysql { BY_CODE } else { BY_STATEMENT }).await?;
     let mut recent = parts.optional("the latest failed statements", RECENT).await?;
+    let is_collector = |row: &Named| match text_ref(row, "user") {
+        Some(user) => Some(user) == context.options().collector_user(),
+        None => text_ref(row, "digest_text").is_some_and(|text| context.is_collector(text)),
+    };
+    counters.retain(|row| !is_collector(row));
+    recent.retain(|row| !is_collector(row));
     for row in &mut recent {
         let (code, statement) = (integer(row, "code"), text(row, "digest_text"));
         if let Some((_, Value::Text(message))) = row.iter_mut().find(|(name, _)| name == "message") {
             *message = context.error_message(code, statement.as_deref(), message);
         }
     }
-    let failures = integer(&rows(parts.conn, STATEMENT_TOTALS).await?.concat(), "errors");
+    let failures = integer(&status.totals.read(parts).await?, "errors");
     Ok(Observed {
         settled: settled.unwrap_or(failures).min(failures),
         failures,

@@ -47,6 +47,7 @@ mod summary;
 mod tables;
 pub(super) mod tidb;
 mod topology;
+mod totals;
 mod transactions;
 mod url;
 mod workload;

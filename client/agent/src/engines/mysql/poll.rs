@@ -82,7 +82,7 @@ impl Collectors {
             settings: settings::Described::default(),
             slow: SlowQueries::new(spec, program),
             summary: Summary::default(),
-            status: Status::new(),
+            status: Status::new(context.options().collector_user()),
             tidb: tidb::Tidb::new(spec, program, context.clone()),
             transactions: Transactions::default(),
             context,
@@ -311,7 +311,7 @@ impl Collectors {
     }
 
     async fn read_statements(&mut self, parts: &mut Parts<'_>) -> Result<TableSnapshot, Error> {
-        let table = self.summary.read(parts, &self.spec).await?;
+        let table = self.summary.read(parts, &self.spec, &self.context).await?;
         if parts.server.flavor == Flavor::Mariadb {
             self.digests.update(std::slice::from_ref(&table));
         }

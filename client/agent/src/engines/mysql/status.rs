@@ -8,6 +8,7 @@ use unum_proto::model::TableSnapshot;
 use super::flavor::Flavor;
 use super::gaps::{self, Parts};
 use super::session::{is_refusal, rows};
+use super::totals::Totals;
 use crate::readers::identity::Servers;
 use crate::readers::rows::{Named, number, text};
 use crate::readers::status::{Counters, Names};
@@ -23,16 +24,6 @@ const BINLOG_PAUSE: Duration = Duration::from_secs(900);
 const INNODB_METRICS: &str = "SELECT IF(NAME = 'lock_deadlocks', 'Innodb_deadlocks', 'Innodb_history_list_length') AS variable_name, \
     COUNT AS value FROM information_schema.INNODB_METRICS WHERE NAME IN ('lock_deadlocks', 'trx_rseg_history_len') AND STATUS = 'enabled'";
 
-/// Selects the total count, time and errors of all statements. Unlike the digest summary, the totals include prepared
-/// statements. Statements inside stored programs have other event names and are excluded.
-pub(super) const STATEMENT_TOTALS: &str = "SELECT SUM(COUNT_STAR) AS count, SUM(SUM_TIMER_WAIT) / 1e12 AS time_s, SUM(SUM_ERRORS) AS errors, \
-    SUM(IF(SUBSTRING_INDEX(SUBSTRING_INDEX(EVENT_NAME, '/', -1), '_', 1) IN ('insert', 'update', 'delete', 'replace', 'load'), \
-        SUM_ERRORS, 0)) AS write_errors, \
-    SUM(IF(EVENT_NAME IN ('statement/com/Prepare', 'statement/com/Execute'), SUM_ERRORS, 0)) AS prepared_errors, \
-    @@GLOBAL.read_only + 0 AS read_only \
-    FROM performance_schema.events_statements_summary_global_by_event_name \
-    WHERE EVENT_NAME LIKE 'statement/sql/%' OR EVENT_NAME LIKE 'statement/com/%'";
-
 /// The status variables of one poll.
 #[derive(Debug)]
 pub(super) struct Variables(Vec<(String, String)>);
@@ -42,14 +33,14 @@ impl Variables {
         self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
     }
 
-    async fn read(parts: &mut Parts<'_>) -> Result<Self, Error> {
+    async fn read(parts: &mut Parts<'_>, totals: &mut Totals) -> Result<Self, Error> {
         let pair = |row: Named| Some((text(&row, "variable_name")?, text(&row, "value").unwrap_or_default()));
         let mut found = Self(rows(parts.conn, "SHOW GLOBAL STATUS").await?.into_iter().filter_map(pair).collect());
         if parts.server.flavor == Flavor::Mysql && found.get("Innodb_deadlocks").is_none() {
             found.0.extend(parts.optional("InnoDB metrics", INNODB_METRICS).await?.into_iter().filter_map(pair));
         }
         if parts.server.has_performance_schema {
-            let totals = parts.optional("statement totals", STATEMENT_TOTALS).await?.concat();
+            let totals = totals.read(parts).await?;
             let total = |name| Some((format!("statements.{name}"), text(&totals, name)?));
             let names = ["count", "time_s", "errors", "write_errors", "prepared_errors"];
             found.0.extend(names.into_iter().filter_map(total));
@@ -63,14 +54,20 @@ impl Variables {
 #[derive(Debug)]
 pub(super) struct Status {
     pub(super) counters: Counters,
+    pub(super) totals: Totals,
     current: Option<Variables>,
     /// The value, and when it expires.
     binlog_bytes: (String, Instant),
 }
 
 impl Status {
-    pub(super) fn new() -> Self {
-        Self { counters: Counters::new(Names::Mysql), current: None, binlog_bytes: (String::new(), Instant::now()) }
+    pub(super) fn new(collector_user: Option<&str>) -> Self {
+        Self {
+            counters: Counters::new(Names::Mysql),
+            totals: Totals::new(collector_user),
+            current: None,
+            binlog_bytes: (String::new(), Instant::now()),
+        }
     }
 
     /// Starts a new poll.
@@ -82,7 +79,7 @@ impl Status {
     pub(super) async fn current(&mut self, parts: &mut Parts<'_>) -> Result<&Variables, Error> {
         let variables = match self.current.take() {
             Some(variables) => variables,
-            None => Variables::read(parts).await?,
+            None => Variables::read(parts, &mut self.totals).await?,
         };
         Ok(self.current.insert(variables))
     }

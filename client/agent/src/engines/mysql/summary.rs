@@ -12,9 +12,10 @@ use super::flavor::Flavor;
 use super::gaps::Parts;
 use super::prepared::Prepared;
 use super::session::{Server, integer, rows};
+use crate::readers::context::Context;
 use crate::readers::redact::Dialect;
 use crate::readers::rows::{Named, text_ref};
-use crate::readers::statements::{Poll, Statements, TOTALS_MAX, key as statement_key};
+use crate::readers::statements::{Poll, Statements, TOTALS_MAX, key as statement_key, mark_collectors};
 use crate::source::SourceSpec;
 
 /// All totals are read at least this often, in case the server's clock was set back.
@@ -109,7 +110,12 @@ impl Summary {
         (self.totals, self.prepared.have_digests) = (None, None);
     }
 
-    pub(super) async fn read(&mut self, parts: &mut Parts<'_>, spec: &SourceSpec) -> Result<TableSnapshot, Error> {
+    pub(super) async fn read(
+        &mut self,
+        parts: &mut Parts<'_>,
+        spec: &SourceSpec,
+        context: &Context,
+    ) -> Result<TableSnapshot, Error> {
         let update = self.prepared.update(parts.conn, spec.rows_max);
         let updated = parts.server.refusals.attempt("prepared statements", update).await;
         parts.or_missing("prepared statements", updated)?;
@@ -127,6 +133,9 @@ impl Summary {
             let found = rows(parts.conn, &sql).await?;
             details.extend(self.texts.complete(found));
         }
+        mark_collectors(&mut details, |row| {
+            text_ref(row, "digest_text").is_some_and(|text| context.is_collector(text))
+        });
         self.texts.evict(&poll, 2 * spec.rows_max);
         let table;
         (table, self.statements) = poll.finish(details, Dialect::MySql, spec.redact);

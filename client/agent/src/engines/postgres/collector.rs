@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use tokio_postgres::types::Type;
-use tokio_postgres::{Client, NoTls};
 use tokio_util::sync::CancellationToken;
 use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::wire::Collector;
 use unum_sdk::{DataType, DiagnosticCode};
 
+use super::cancel::cancel;
 use super::login::Login;
 use super::session::Session;
 use crate::readers::collector::{
@@ -30,6 +30,12 @@ const PRIVILEGE: &str = "SELECT privilege FROM (SELECT CASE WHEN rolsuper THEN '
     END AS privilege, rolsuper FROM pg_roles WHERE pg_has_role(session_user, oid, 'MEMBER')) roles \
     WHERE privilege IS NOT NULL ORDER BY rolsuper DESC LIMIT 1";
 
+/// Undoes all that the query did. A plain `ROLLBACK` would count as a failed transaction in the server's statistics.
+const END: &str = "ROLLBACK TO SAVEPOINT unum_collector; COMMIT";
+
+/// Some functions write even in a read-only transaction, such as `lo_from_bytea`.
+const HAS_WRITTEN: &str = "SELECT pg_catalog.txid_current_if_assigned() IS NOT NULL";
+
 pub(super) async fn run(
     spec: &SourceSpec,
     account: &Account,
@@ -47,19 +53,38 @@ pub(super) async fn run(
     .await?;
     let result = match privilege {
         Some(privilege) => Err(Failure::privileged(&account.user, &privilege)),
-        None => querying(collector, stop, query(&session, collector, is_show, spec.rows_max)).await,
-    };
-    let result = match result {
-        Err(failure) if matches!(failure.code, DiagnosticCode::Timeout | DiagnosticCode::LimitExceeded) => {
-            Err(failure.after_cancel(within(CLOSE_TIMEOUT, "the request", cancel(&login, session.client())).await))
+        None => {
+            let result = querying(collector, stop, query(&session, collector, is_show, spec.rows_max)).await;
+            end(&login, &session, collector, result).await
         }
-        result => result,
     };
-    // Logging out rolls the transaction back, and releases advisory locks.
+    // Logging out rolls an open transaction back, and releases advisory locks.
     if tokio::time::timeout(CLOSE_TIMEOUT, session.close()).await.is_err() {
         tracing::debug!(collector = collector.name, "closed a collector's connection without logging out");
     }
     result
+}
+
+/// Cancels the query if it may still run, and otherwise ends its transaction.
+async fn end(
+    login: &Login,
+    session: &Session,
+    collector: &Collector,
+    result: Result<Answer, Failure>,
+) -> Result<Answer, Failure> {
+    match result {
+        Err(failure) if matches!(failure.code, DiagnosticCode::Timeout | DiagnosticCode::LimitExceeded) => {
+            let request = async { Ok(cancel(session, login.connector().await?).await?) };
+            Err(failure.after_cancel(within(CLOSE_TIMEOUT, "the request", request).await))
+        }
+        result => {
+            let ended = within(CLOSE_TIMEOUT, "the rollback", async { Ok(session.client().batch_execute(END).await?) });
+            if let Err(why) = ended.await {
+                tracing::debug!(collector = collector.name, why = why.message, "left the rollback to the logout");
+            }
+            result
+        }
+    }
 }
 
 async fn query(session: &Session, collector: &Collector, is_show: bool, rows_max: usize) -> Result<Answer, Failure> {
@@ -68,8 +93,8 @@ async fn query(session: &Session, collector: &Collector, is_show: bool, rows_max
     let begin = format!(
         "BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY; SET LOCAL statement_timeout = {limit_ms}; \
          SET LOCAL idle_in_transaction_session_timeout = {limit_ms}; SET LOCAL lock_timeout = 500; \
-         SET LOCAL max_parallel_workers_per_gather = 0; SET LOCAL jit = off; SET LOCAL TimeZone = 'UTC'; \
-         SET LOCAL DateStyle = 'ISO'; SET LOCAL extra_float_digits = 1"
+         SET LOCAL max_parallel_workers_per_gather = 0; SET LOCAL jit = off; SET LOCAL DateStyle = 'ISO'; \
+         SET LOCAL extra_float_digits = 1; SAVEPOINT unum_collector"
     );
     client.batch_execute(&begin).await?;
     // The server prepares only a single statement.
@@ -83,29 +108,37 @@ async fn query(session: &Session, collector: &Collector, is_show: bool, rows_max
     if is_skipped {
         return Ok(answer);
     }
+    let types: Vec<_> = statement.columns().iter().map(|column| data_type(column.type_())).collect();
     let statement = match is_show {
         true => statement,
-        false => client.prepare(&bounded(&collector.query, statement.columns().len(), answer.rows_to_fetch())).await?,
+        false => client.prepare(&bounded(&collector.query, &types, answer.rows_to_fetch())).await?,
     };
     let mut rows = pin!(client.query_raw(&statement, [0_i32; 0]).await?);
     while let Some(row) = rows.try_next().await? {
         let cells = (0..row.len()).map(|at| row.try_get(at)).collect::<Result<Vec<Option<&str>>, _>>()?;
         answer.add(cells.into_iter().map(|cell| cell.map(str::as_bytes)))?;
     }
+    if client.query_one(HAS_WRITTEN, &[]).await?.try_get(0)? {
+        return Err(Failure::invalid(
+            "the query wrote to the database, which was undone; remove the function that writes",
+        ));
+    }
     Ok(answer)
 }
 
 /// Wraps a query so that it returns text as `psql` shows it, and only enough to exceed a limit. The driver buffers a
-/// whole row, which could have a gigabyte.
-fn bounded(query: &str, columns: usize, rows: usize) -> String {
-    let names: Vec<_> = (0..columns).map(|number| format!("c{number}")).collect();
+/// whole row, which could have a gigabyte. Times are converted from the session's zone to UTC.
+fn bounded(query: &str, types: &[DataType], rows: usize) -> String {
+    let names: Vec<_> = (0..types.len()).map(|number| format!("c{number}")).collect();
     // `IS NULL` would also match a record of NULLs.
-    let as_text = |name| {
+    let as_text = |(name, data_type): (&String, &DataType)| {
+        let in_utc = if *data_type == DataType::Timestamp { "::pg_catalog.timestamptz AT TIME ZONE 'UTC'" } else { "" };
         format!(
-            "CASE pg_catalog.num_nulls({name}) WHEN 0 THEN pg_catalog.left(pg_catalog.concat({name}), {ROW_BYTES_MAX}) END"
+            "CASE pg_catalog.num_nulls({name}) WHEN 0 \
+             THEN pg_catalog.left(pg_catalog.concat({name}{in_utc}), {ROW_BYTES_MAX}) END"
         )
     };
-    let values: Vec<_> = names.iter().map(as_text).collect();
+    let values: Vec<_> = names.iter().zip(types).map(as_text).collect();
     let query = without_terminator(query);
     format!("SELECT {} FROM (SELECT * FROM (\n{query}\n) q({}) LIMIT {rows}) q", values.join(", "), names.join(", "))
 }
@@ -125,15 +158,5 @@ fn data_type(of: &Type) -> DataType {
         Type::FLOAT4 | Type::FLOAT8 | Type::NUMERIC => DataType::Float64,
         Type::TIMESTAMP | Type::TIMESTAMPTZ => DataType::Timestamp,
         _ => DataType::Text,
-    }
-}
-
-async fn cancel(login: &Login, client: &Client) -> Result<(), Failure> {
-    let token = client.cancel_token();
-    let Some(tls) = login.connector().await? else { return Ok(token.cancel_query(NoTls).await?) };
-    match token.cancel_query(tls).await {
-        // The login may have fallen back to plain text. The driver refuses this if TLS is required.
-        Err(error) => token.cancel_query(NoTls).await.map_err(|_| error.into()),
-        Ok(()) => Ok(()),
     }
 }

@@ -5,10 +5,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256};
 
-use super::Postgres;
 use super::quoting::{literal, quoted};
 use super::session::{OpenError, Session};
 use super::settings::preload_statistics;
+use super::{Postgres, collector_role};
 use crate::readers::rows::{text, text_ref};
 use crate::source::grants::{Accounts, Configured, Script, Statement, random_bytes};
 use crate::source::{Capability, SourceError};
@@ -221,6 +221,17 @@ impl Accounts for Postgres {
         }
         let verifier = scram_verifier(password, &random_bytes::<16>()?);
         self.execute(&format!("CREATE ROLE {} LOGIN PASSWORD '{verifier}'", quoted(user)).into()).await
+    }
+
+    async fn confine(&self, user: &str) -> Result<(), SourceError> {
+        self.execute(&collector_role::confinement(user).into()).await
+    }
+
+    async fn reach_of(&self, user: &str) -> Result<Vec<String>, SourceError> {
+        let session = self.open(None).await?;
+        let notes = collector_role::reach_of(self, &session, user).await;
+        session.close().await;
+        Ok(notes?)
     }
 
     async fn listens_on_loopback(&self, port: u16) -> Result<bool, SourceError> {

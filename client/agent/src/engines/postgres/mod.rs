@@ -8,7 +8,9 @@
 //!   `GRANT EXECUTE ON FUNCTION pg_reload_conf TO unum`
 
 mod activity;
+mod cancel;
 mod collector;
+mod collector_role;
 mod connection;
 mod crashes;
 mod databases;

@@ -45,6 +45,8 @@ const READ_COMMITTED: &str = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
 #[derive(Debug)]
 pub(super) struct Session {
     client: Client,
+    /// Its host and account.
+    pub(super) config: Config,
     /// The time limit of each query.
     limit: Duration,
     /// The `search_path` of each query, as an SQL literal.
@@ -159,7 +161,7 @@ impl Session {
         let search_path = literal(&format!("{listed}, pg_temp"));
         let (client, connection) = connect(config, tls).await?;
         let server = Server { has_custom_views: !schemas.is_empty(), ..Server::default() };
-        let mut session = Self { client, limit, search_path, connection, server };
+        let mut session = Self { client, config: config.clone(), limit, search_path, connection, server };
         session.refresh().await?;
         Ok(session)
     }

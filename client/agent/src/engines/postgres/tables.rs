@@ -179,7 +179,9 @@ impl Postgres {
                 return Ok(());
             }
         };
-        let (table, gap) = memory.summary.read(session, &extension, &mut memory.failures, &self.spec).await?;
+        let collector_user = self.context.options().collector_user();
+        let (table, gap) =
+            memory.summary.read(session, &extension, &mut memory.failures, &self.spec, collector_user).await?;
         self.report(gap, reading);
         reading.tables.push(table);
         if !session.server.has_query_ids() {

@@ -1,8 +1,8 @@
 //! Builds a collector's table from the database's text values, within the limits of a result.
 
 use chrono::NaiveDateTime;
-use unum_proto::model::limits::{ROW_BYTES_MAX, TIMES_US};
-use unum_proto::model::{PROVENANCE_COLUMNS, Row};
+use unum_proto::model::limits::{IDENTIFIER_CHARS_MAX, ROW_BYTES_MAX, TIMES_US};
+use unum_proto::model::{ColumnName, PROVENANCE_COLUMNS, Row};
 use unum_proto::schemas::collectors::result_comment;
 use unum_proto::wire::Collector;
 use unum_sdk::{Column, DataType, DiagnosticCode, Table, TableSchema, TableSnapshot, Value};
@@ -68,6 +68,14 @@ impl Answer {
         Err(Failure::new(DiagnosticCode::LimitExceeded, why))
     }
 
+    /// The times in the result, in microseconds.
+    pub(crate) fn times(&mut self) -> impl Iterator<Item = &mut i64> {
+        self.rows
+            .iter_mut()
+            .flatten()
+            .filter_map(|value| if let Value::Timestamp(us) = value { Some(us) } else { None })
+    }
+
     pub(crate) fn row_too_large() -> Failure {
         let why = format!("a row has more than {ROW_BYTES_MAX} bytes; shorten its values with LEFT()");
         Failure::new(DiagnosticCode::LimitExceeded, why)
@@ -83,8 +91,7 @@ fn schema(collector: &Collector, described: Vec<(String, DataType)>) -> Result<T
     for (original, data_type) in described {
         let refused =
             |why: &str| Failure::invalid(format!("the column name {original:?} is {why}; select it AS another name"));
-        // The columns of a SHOW cannot be renamed.
-        let name = original.to_ascii_lowercase().replace([' ', '.'], "_");
+        let name = column_name(&original, columns.len());
         if PROVENANCE_COLUMNS.contains(&name.as_str()) {
             return Err(refused("reserved"));
         }
@@ -104,7 +111,20 @@ fn schema(collector: &Collector, described: Vec<(String, DataType)>) -> Result<T
     schema.map_err(|invalid| Failure::invalid(invalid.to_string()))
 }
 
-/// `None` for a value such as `NaN`, `infinity` or `0000-00-00`. Times are in UTC.
+/// An identifier for the column at `position`. Servers name columns `COUNT(*)` or `Grants for u@%`, and those of a
+/// `SHOW` cannot be renamed.
+fn column_name(original: &str, position: usize) -> String {
+    let name = original.to_ascii_lowercase().replace([' ', '.'], "_");
+    if name.parse::<ColumnName>().is_ok() {
+        return name;
+    }
+    let words: Vec<&str> = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
+    let mut derived = words.join("_");
+    derived.truncate(IDENTIFIER_CHARS_MAX);
+    if derived.starts_with(|c: char| c.is_ascii_alphabetic()) { derived } else { format!("column_{}", position + 1) }
+}
+
+/// `None` for a value such as `NaN`, `infinity` or `0000-00-00`. A time is read as UTC.
 fn parse(bytes: &[u8], data_type: DataType) -> Option<Value> {
     let text = String::from_utf8_lossy(bytes);
     match data_type {
@@ -115,7 +135,7 @@ fn parse(bytes: &[u8], data_type: DataType) -> Option<Value> {
         DataType::UInt64 => text.parse().ok().map(Value::UInt64),
         DataType::Float64 => text.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Float64),
         DataType::Timestamp => {
-            let time = NaiveDateTime::parse_from_str(text.trim_end_matches("+00"), "%Y-%m-%d %H:%M:%S%.f").ok()?;
+            let time = NaiveDateTime::parse_from_str(&text, "%Y-%m-%d %H:%M:%S%.f").ok()?;
             Some(time.and_utc().timestamp_micros()).filter(|us| TIMES_US.contains(us)).map(Value::Timestamp)
         }
     }

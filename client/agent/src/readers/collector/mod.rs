@@ -5,6 +5,7 @@
 //! on the server at its deadline. The account's grants decide what it can read.
 
 mod answer;
+mod statements;
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use unum_proto::wire::Collector;
 use unum_sdk::DiagnosticCode;
 
 pub(crate) use self::answer::Answer;
+pub(crate) use self::statements::Queries;
 use super::redact::{self, Dialect};
 use crate::source::{Secret, SourceError, SourceSpec};
 

@@ -71,6 +71,10 @@ impl Options {
         self.local.unwrap_or_else(|| spec.is_local())
     }
 
+    pub(crate) fn collector_user(&self) -> Option<&str> {
+        self.collector.as_ref().map(|account| account.user.as_str())
+    }
+
     pub(crate) fn excludes(&self, database: &str) -> bool {
         self.exclude_databases.iter().any(|pattern| super::metrics::matches(pattern, database))
     }
@@ -123,10 +127,13 @@ struct State {
     progress: Progress,
     evidence: Evidence,
     logs: KnownLogs,
+    collector_queries: super::collector::Queries,
     /// The tables that have been built at least once from the collected log entries, events and plans.
     published: BTreeSet<&'static str>,
     unavailable: BTreeMap<&'static str, Vec<Missing>>,
     periods: BTreeMap<&'static str, u32>,
+    /// The number of objects that a table has never read, and whether the last poll has changed it.
+    backlogs: BTreeMap<&'static str, (usize, bool)>,
 }
 
 /// Runs `work` on a thread that holds `turn`. Returns `None` if it does not finish in time.
@@ -152,11 +159,14 @@ impl Context {
     pub(crate) fn new(spec: &SourceSpec, options: Options, logging: &'static Logging) -> Self {
         let mut evidence = Evidence::new(spec, logging.dialect, options.plans);
         evidence.redacts_logs = options.redact_logs.unwrap_or(spec.redact);
+        evidence.collector_user = options.collector_user().map(str::to_owned);
         let state = Mutex::new(State {
             progress: Progress::default(),
             evidence,
             logs: KnownLogs::default(),
+            collector_queries: super::collector::Queries::default(),
             published: BTreeSet::new(),
+            backlogs: BTreeMap::new(),
             unavailable: BTreeMap::new(),
             periods: BTreeMap::new(),
         });
@@ -253,6 +263,28 @@ impl Context {
     /// most one thread per source.
     pub(crate) async fn read_files<T: Send + 'static>(&self, read: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         run_blocking(&self.0.reading_files, read).await
+    }
+
+    /// Precedes the runs of these collectors.
+    pub(crate) fn expect_collectors(&self, collectors: &[unum_proto::wire::Collector]) {
+        self.state().collector_queries.add(collectors, self.0.logging.dialect);
+    }
+
+    /// Whether a statement in the server's statistics is a collector's query.
+    pub(crate) fn is_collector(&self, digest_text: &str) -> bool {
+        self.state().collector_queries.contains(digest_text, self.0.logging.dialect)
+    }
+
+    /// Records how many objects a table that takes several polls has never read.
+    pub(crate) fn note_backlog(&self, table: &'static str, objects: usize) {
+        let backlogs = &mut self.state().backlogs;
+        let has_changed = backlogs.get(table).is_none_or(|(before, _)| *before != objects);
+        backlogs.insert(table, (objects, has_changed));
+    }
+
+    /// Whether a table is making progress in its first pass. Its cost then says nothing about later polls.
+    pub(crate) fn is_catching_up(&self, table: &str) -> bool {
+        self.state().backlogs.get(table).is_some_and(|(objects, has_changed)| *objects > 0 && *has_changed)
     }
 
     /// Reports optional data as missing if the configuration asks for it, and otherwise as unavailable.

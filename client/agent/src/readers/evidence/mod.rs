@@ -91,6 +91,8 @@ pub(crate) struct Evidence {
     pub redacts_logs: bool,
     /// The server's message formats, once they have been looked for.
     pub catalog: Option<Arc<Catalog>>,
+    /// The account whose errors are not the application's.
+    pub collector_user: Option<String>,
     keeps_plans: bool,
     started_at_us: i64,
     /// The zone of [`LogTime::Local`], if it is not the agent's.
@@ -113,6 +115,7 @@ impl Evidence {
             dialect,
             redacts_logs: spec.redact,
             catalog: None,
+            collector_user: None,
             keeps_plans,
             started_at_us: now_us(),
             utc_offset_s: None,
@@ -163,7 +166,8 @@ impl Evidence {
             statement: self.statement(raw.statement),
         };
         let is_new = !is_backlog || known_us >= Some(self.started_at_us);
-        if format.counts_errors && entry.severity >= Severity::Error && is_new {
+        let is_collector = entry.user.is_some() && entry.user == self.collector_user;
+        if format.counts_errors && entry.severity >= Severity::Error && is_new && !is_collector {
             self.errors.count(&entry);
         }
         let class = entry.severity.name();

@@ -18,6 +18,7 @@ use super::push_loop::Node;
 use super::update::{FeedUpdate, Outage};
 use crate::engines::Engine;
 use crate::readers::collector::{Account, Answer, Failure};
+use crate::readers::context::Context;
 use crate::source::{SourceSpec, now_us};
 
 /// The pause before a result is pushed again.
@@ -25,17 +26,24 @@ const PUSH_PAUSE: Duration = Duration::from_secs(1);
 
 /// Follows the node's collectors once the agent holds its lease. Without the opt-in, it does not even ask for them.
 pub(super) fn start(node: &mut Node, sources: &[Numbered]) {
-    let opted_in =
-        |source: &Numbered| Some((source.engine, source.spec.clone(), source.context.options().collector.clone()?));
-    let Some((engine, spec, account)) = sources.iter().find_map(opted_in) else { return };
-    let runner =
-        Runner { engine, spec, account, number: sources.len(), feeder: node.feeder(), schedule: Schedule::default() };
+    let opted_in = sources.iter().find_map(|source| Some((source, source.context.options().collector.clone()?)));
+    let Some((Numbered { engine, spec, context, .. }, account)) = opted_in else { return };
+    let runner = Runner {
+        engine: *engine,
+        spec: spec.clone(),
+        context: context.clone(),
+        account,
+        number: sources.len(),
+        feeder: node.feeder(),
+        schedule: Schedule::default(),
+    };
     node.when_registered(move |publisher| Box::pin(runner.follow(publisher.collectors())));
 }
 
 struct Runner {
     engine: &'static dyn Engine,
     spec: SourceSpec,
+    context: Context,
     account: Account,
     /// An index that no source has, for outages.
     number: usize,
@@ -61,6 +69,7 @@ impl Runner {
     }
 
     async fn adopt(&mut self, set: CollectorSet) {
+        self.context.expect_collectors(&set.collectors);
         let withdrawn = self.schedule.update(set.collectors);
         if set.reports_runs {
             self.push(FeedUpdate { withdrawn, ..FeedUpdate::default() }, None).await;

@@ -226,7 +226,7 @@ impl Addition<'_> {
             self.grant((&source.spec, password.clone()), &source.options, source.allow_kill, admin.as_ref()).await?;
 
         let source = node.numbered(Some(program)).map_err(Error::Refused)?.remove(0);
-        let (version, mut gaps) = match check::read(&source).await {
+        let (version, mut gaps) = match check::read_partly(&source).await {
             Ok(reading) => {
                 if let Some(warning) = self.target.database.warning(&reading) {
                     note(&format!("warning: {warning}"))?;

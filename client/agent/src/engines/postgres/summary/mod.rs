@@ -20,7 +20,7 @@ use super::gaps::Gap;
 use super::session::Session;
 use crate::readers::redact::Dialect;
 use crate::readers::rows::{Named, text_ref};
-use crate::readers::statements::{Statements, key};
+use crate::readers::statements::{Statements, key, mark_collectors};
 use crate::source::SourceSpec;
 
 const TABLE: &str = "statements_summary";
@@ -39,6 +39,7 @@ impl Summary {
         extension: &Extension,
         failures: &mut Failures,
         spec: &SourceSpec,
+        collector_user: Option<&str>,
     ) -> Result<(TableSnapshot, Option<Gap>), Error> {
         let sql = extension.counters_and_totals(&self.statements.active_digests());
         let mut counters = session.rows(&sql).await?;
@@ -63,6 +64,9 @@ impl Summary {
             let is_outdated = outdated.contains(key.as_str());
             row.extend(self.texts.get(&key).filter(|_| is_outdated).into_iter().flatten().cloned());
             is_outdated
+        });
+        mark_collectors(&mut counters, |row| {
+            collector_user.is_some() && text_ref(row, "sample_user") == collector_user
         });
         let table;
         // The texts are already redacted.
