@@ -211,6 +211,9 @@ impl Node {
         if tables.is_empty() && failed.is_empty() {
             return Ok(true);
         }
+        if self.publisher.feature_level() < FeatureLevel::V5 {
+            tables.iter_mut().for_each(crate::readers::definitions::withhold_views);
+        }
         if self.publisher.feature_level() < FeatureLevel::V4 {
             // Until the upgrade is final, other nodes may use these names for tables of their own.
             for (name, column) in [

@@ -91,8 +91,8 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         let due =
             source.context.due(&source.wanted, &read_at, &source.spec).without(|table| paused_at.contains_key(table));
         // Allow for polls that start slightly early.
-        let mut wanted =
-            due.clone().without(|table| source.budget.defers(table, &read_at, began + source.spec.interval / 2));
+        let is_slowed = |table: &str| source.budget.defers(table, &read_at, began + source.spec.interval / 2);
+        let mut wanted = due.clone().without(|table| is_slowed(table) && !source.context.is_catching_up(table));
         let deferred = due.without(|table| wanted.has(table) || !outages.was_read(table));
         let publish = |tables| feeder.push(FeedUpdate { tables, ..FeedUpdate::default() });
         let (read, published) = poll::run_publishing(&source, &wanted, publish).await;

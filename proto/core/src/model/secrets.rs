@@ -4,6 +4,7 @@
 //! value can still be read on its node.
 
 mod command_line;
+mod header;
 
 /// The placeholder that replaces a secret value.
 pub const MASK: &str = "******";
@@ -260,7 +261,9 @@ fn words(segment: &str) -> Vec<String> {
 
 /// Whether a value appears to contain a secret.
 pub fn is_secret_value(value: &str) -> bool {
-    has_secret(value, Rules::Current) || !command_line::credentials(value).is_empty()
+    has_secret(value, Rules::Current)
+        || !header::credentials(value).is_empty()
+        || !command_line::credentials(value).is_empty()
 }
 
 /// [`is_secret_value`] as of feature level 1. The catalog stores and hashes the result, so this rule must not change.
@@ -341,6 +344,9 @@ pub fn redacted<'a>(text: &str, secrets: impl IntoIterator<Item = &'a str>) -> S
         return MASK.to_owned();
     }
     for credential in command_line::credentials(&text).into_iter().rev() {
+        text.replace_range(credential, MASK);
+    }
+    for credential in header::credentials(&text).into_iter().rev() {
         text.replace_range(credential, MASK);
     }
     let mut shown = String::with_capacity(text.len());
@@ -431,6 +437,9 @@ mod tests {
             "https://hooks.slack.com/services/T0/B0/xyz",
             "https://x.example.com/push?token=hush",
             "Authorization: Bearer abcdefgh",
+            r#"{"Authorization":"Bearer abcdefghijklmnop"}"#,
+            "Proxy-Authorization:Basic dXNlcjpodXNo",
+            r#"{"authorization": "0123456789abcdef"}"#,
             "mysqldump --password=hush db",
         ] {
             assert!(is_secret_value(value), "{value}");
@@ -446,6 +455,8 @@ mod tests {
             "key=value",
             "-----BEGIN CERTIFICATE-----",
             "bearer",
+            "authorization: required",
+            "CREATE SCHEMA s AUTHORIZATION application",
             "password=",
             "16KB",
             "skip",
@@ -461,6 +472,7 @@ mod tests {
     fn redaction_masks_known_and_detected_secrets() {
         let told = redacted("cannot set \"hu\\\"sh\" at mysql://a:b@c: no", ["hu\"sh"]);
         assert_eq!(told, "cannot set \"******\" at ****** no");
+        assert_eq!(redacted(r#"{"Authorization":"Basic dXNlcjpodXNo"}"#, []), r#"{"Authorization":"Basic ******"}"#);
         assert_eq!(redacted("all is well", ["hush", ""]), "all is well");
         assert_eq!(
             redacted("curl -H 'Authorization: Bearer abcdefghij' x", []),

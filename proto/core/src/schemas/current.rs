@@ -156,6 +156,12 @@ pub const TABLE_DEFINITIONS: PublishedTable = PublishedTable {
         ("is_schema_complete", Bool, "Whether every table of this schema has a row"),
         ("cut", Bool, "Whether the definition was truncated"),
         ("is_unverified", Bool, "Whether the table is locked, unreadable or unread, so that the row may be outdated"),
+        (
+            "details",
+            Text,
+            "Sorted lines with further properties, such as partitions and column order; NULL before 0.5.0",
+        ),
+        ("is_server_complete", Bool, "Whether every table of the server has a row; NULL if unknown"),
     ],
 };
 

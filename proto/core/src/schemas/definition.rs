@@ -14,6 +14,17 @@ pub const IGNORED: &str = " IGNORED";
 /// Ends the text of an index that is unfinished or disabled.
 pub const INVALID: &str = " /* invalid */";
 
+/// Ends a comment that names a clause which the agent cannot see.
+pub const OMITTED: &str = " is omitted */";
+
+/// The line of a materialized view, which agents publish from feature level 5 on.
+pub const MATERIALIZED_VIEW: &str = "storage: MATERIALIZED VIEW";
+/// The object of `details` that lists a MySQL table's columns.
+pub const COLUMN_ORDER: &str = "column order";
+
+/// Marks the objects that agents word differently from 0.5.0 on.
+const REWORDED: [&str; 5] = [MASK, OMITTED, " WITHOUT OVERLAPS", " WITH PARSER ", "]::"];
+
 const SEPARATOR: &str = ": ";
 
 /// Replace a line break, and the separator within a name.
@@ -26,9 +37,14 @@ pub fn line(kind: &str, name: &str, text: &str) -> String {
     format!("{kind}{space}{}{SEPARATOR}{text}", name.replace(SEPARATOR, SEPARATOR_IN_NAME)).replace('\n', LINE_BREAK)
 }
 
-/// Whether nothing in a part of a line was masked or replaced.
+/// Whether nothing in a part of a line was masked, replaced or omitted.
 pub fn is_verbatim(text: &str) -> bool {
-    ![MASK, LINE_BREAK, SEPARATOR_IN_NAME].into_iter().any(|mark| text.contains(mark))
+    ![MASK, OMITTED, LINE_BREAK, SEPARATOR_IN_NAME].into_iter().any(|mark| text.contains(mark))
+}
+
+/// Whether an agent before 0.5.0 and a later one may word this object differently. The former publishes no `details`.
+pub fn may_be_reworded(text: &str) -> bool {
+    REWORDED.iter().any(|mark| text.contains(mark))
 }
 
 /// The text of each object, by its kind and name.

@@ -1,6 +1,7 @@
 //! `table_definitions`. These tests call the source directly, because the agent reads definitions once a minute.
 
 mod acceptance;
+mod drift;
 mod unusual;
 
 use std::collections::BTreeMap;
@@ -192,7 +193,10 @@ async fn follow_changes(kind: Kind) -> Result<()> {
         server.wait_for("SELECT 1 FROM pg_locks WHERE NOT granted").await?;
         assert_eq!(reader.read().await?, restored);
         let tables = reader.poll(&TABLES[1..]).await.tables;
-        let unverified = tables[0].rows.iter().filter(|row| row.last() == Some(&Value::Bool(true)));
+        let unverified = tables[0]
+            .rows
+            .iter()
+            .filter(|row| row[tables[0].schema.position("is_unverified").unwrap()] == Value::Bool(true));
         assert_eq!(Vec::from_iter(unverified.map(|row| &row[1])), [&Value::from("c00")]);
         assert_eq!(server.reader()?.read().await?.len(), restored.len() - 1);
     } else {

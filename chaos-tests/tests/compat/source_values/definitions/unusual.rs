@@ -17,14 +17,31 @@ fn indexes(kind: Kind) -> Vec<[&'static str; 2]> {
                 "DROP INDEX @_i",
             ],
             [
+                "CREATE TYPE @_webhook_status AS ENUM ('pending');
+                 CREATE TABLE @ (s @_webhook_status, c cidr CHECK (c IN ('10.0.0.0/8', '11.0.0.0/8')));
+                 CREATE INDEX @_i ON @ (c) WHERE s = 'pending'",
+                "DROP INDEX @_i",
+            ],
+            [
                 "CREATE TABLE @ (a int, CONSTRAINT @_i UNIQUE (a) WITH (fillfactor = 70) DEFERRABLE)",
                 "ALTER TABLE @ DROP CONSTRAINT @_i",
             ],
         ],
         Kind::Mysql => {
-            vec![memory, ["CREATE TABLE @ (s VARCHAR(9), KEY @_i ((CONCAT(s, 'é''表€'))))", "DROP INDEX @_i ON @"]]
+            vec![
+                memory,
+                ["CREATE TABLE @ (s VARCHAR(9), KEY @_i ((CONCAT(s, 'é''表€'))))", "DROP INDEX @_i ON @"],
+                ["CREATE TABLE @ (s TEXT, FULLTEXT KEY @_i (s) WITH PARSER ngram)", "DROP INDEX @_i ON @"],
+            ]
         }
-        _ => vec![memory],
+        _ => vec![
+            memory,
+            [
+                "CREATE TABLE @ (id INT, s DATE, e DATE, PERIOD FOR p (s, e), UNIQUE KEY @_i (id, p WITHOUT OVERLAPS))",
+                "DROP INDEX @_i ON @",
+            ],
+            ["CREATE TABLE @ (id INT, s DATE, e DATE, UNIQUE KEY @_i (id, e, s))", "DROP INDEX @_i ON @"],
+        ],
     }
 }
 

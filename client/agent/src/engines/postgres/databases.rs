@@ -338,7 +338,7 @@ impl Postgres {
         databases.prune();
         for table in tables {
             if *table == definitions::TABLE {
-                reading.tables.push(databases.definitions.table("postgres", &self.context));
+                reading.tables.push(databases.definitions.table("postgres", None, &self.context));
             } else {
                 self.add(table, databases.tables[table].rows.iter().map(|(.., row)| row.clone()).collect(), reading);
             }

@@ -11,7 +11,7 @@ use unum_proto::schemas::definition::INVALID;
 
 use super::Postgres;
 use super::session::{Session, lossy};
-use crate::readers::definitions::{BATCH_TABLES, Definitions, Listing, Name, line};
+use crate::readers::definitions::{BATCH_TABLES, Definitions, Lines, Listing, Name, line};
 use crate::readers::redact::Dialect;
 use crate::readers::rows::{Named, text, text_ref};
 
@@ -33,6 +33,8 @@ fn listing_sql(most: usize) -> String {
         "pg_index JOIN pg_class x ON x.oid = indexrelid WHERE indrelid = c.oid",
         "pg_constraint x WHERE conrelid = c.oid",
         "pg_trigger x WHERE tgrelid = c.oid",
+        "pg_inherits x WHERE inhparent = c.oid",
+        "pg_policy x WHERE polrelid = c.oid",
     ]
     .map(|rows| format!("ARRAY(SELECT x.xmin FROM {rows})"))
     .join(", ");
@@ -42,7 +44,7 @@ fn listing_sql(most: usize) -> String {
             AND database = (SELECT oid FROM pg_database WHERE datname = current_database())) \
          THEN hashtextextended(concat_ws(' ', c.oid, c.version, {versions}), 0) END AS signature \
          FROM (SELECT r.oid, r.xmin AS version, nspname, relname FROM pg_class r JOIN pg_namespace n ON n.oid = relnamespace \
-            WHERE relkind IN ('r', 'p') AND NOT relispartition AND relpersistence <> 't' \
+            WHERE relkind IN ('r', 'p', 'm') AND NOT relispartition AND relpersistence <> 't' \
             AND nspname NOT IN ('pg_catalog', 'information_schema') ORDER BY nspname, relname LIMIT {most}) c"
     )
 }
@@ -53,9 +55,9 @@ fn listing_sql(most: usize) -> String {
 fn objects_sql(oids: &str) -> String {
     let (tables, body) = (format!("ANY ('{{{oids}}}'::oid[])"), lossy("body", "body"));
     format!(
-        "{OUTPUT_SETTINGS}; SELECT relation, kind, name, {body} FROM (\
+        "{OUTPUT_SETTINGS}; SELECT relation, kind, name, {body}, false AS is_detail FROM (\
          SELECT oid, 'storage', ''::name, CASE WHEN relkind = 'p' THEN 'PARTITION BY ' || pg_get_partkeydef(oid) \
-            WHEN relpersistence = 'u' THEN 'UNLOGGED' ELSE 'LOGGED' END \
+            WHEN relkind = 'm' THEN 'MATERIALIZED VIEW' WHEN relpersistence = 'u' THEN 'UNLOGGED' ELSE 'LOGGED' END \
             || CASE relreplident WHEN 'f' THEN ', REPLICA IDENTITY FULL' WHEN 'n' THEN ', REPLICA IDENTITY NOTHING' \
                 WHEN 'i' THEN ', REPLICA IDENTITY USING INDEX' ELSE '' END \
             || CASE WHEN relrowsecurity THEN ', ROW LEVEL SECURITY' ELSE '' END FROM pg_class WHERE oid = {tables} \
@@ -87,17 +89,71 @@ fn objects_sql(oids: &str) -> String {
          UNION ALL SELECT tgrelid, 'trigger', tgname, pg_get_triggerdef(oid, true) || CASE tgenabled WHEN 'D' THEN ' /* disabled */' \
             WHEN 'R' THEN ' /* replica */' WHEN 'A' THEN ' /* always */' ELSE '' END \
             FROM pg_trigger WHERE tgrelid = {tables} AND NOT tgisinternal\
-         ) objects (relation, kind, name, body)"
+         ) objects (relation, kind, name, body) \
+         UNION ALL SELECT relation, kind, name, {body}, true FROM ({}) details (relation, kind, name, body)",
+        details_sql(&tables)
     )
 }
 
-/// Rewrites the casts of `varchar_column IN (…)` as a dump and restore does.
+/// Selects the other properties that decide what a table stores, or which writes fail. Shards often differ in the start
+/// and the step of a sequence, so those are omitted. No part locks a partition.
+fn details_sql(tables: &str) -> String {
+    format!(
+        "(WITH RECURSIVE tree (root, member) AS (SELECT oid, oid FROM pg_class WHERE oid = {tables} AND relkind = 'p' \
+            UNION ALL SELECT root, inhrelid FROM tree JOIN pg_inherits ON inhparent = member) \
+            SELECT root, 'partition', relname::text, pg_get_expr(relpartbound, 0) FROM tree JOIN pg_class c ON c.oid = member \
+            WHERE member <> root) \
+         UNION ALL SELECT inhrelid, 'parents', '', string_agg(inhparent::regclass::text, ', ' ORDER BY inhseqno) \
+            FROM pg_inherits WHERE inhrelid = {tables} GROUP BY 1 \
+         UNION ALL SELECT oid, 'option', option_name, option_value FROM pg_class, pg_options_to_table(reloptions) \
+            WHERE oid = {tables} \
+         UNION ALL SELECT oid, 'row security', '', 'FORCE' FROM pg_class WHERE oid = {tables} AND relforcerowsecurity \
+         UNION ALL SELECT polrelid, 'policy', polname, concat_ws(' ', CASE WHEN NOT polpermissive THEN 'AS RESTRICTIVE' END, \
+                'FOR ' || CASE polcmd WHEN 'r' THEN 'SELECT' WHEN 'a' THEN 'INSERT' WHEN 'w' THEN 'UPDATE' \
+                    WHEN 'd' THEN 'DELETE' ELSE 'ALL' END, \
+                'TO ' || (SELECT string_agg(role::regrole::text, ', ' ORDER BY role::regrole::text) \
+                    FROM unnest(polroles) role WHERE role <> 0), \
+                'USING (' || pg_get_expr(polqual, polrelid, true) || ')', \
+                'WITH CHECK (' || pg_get_expr(polwithcheck, polrelid, true) || ')') \
+            FROM pg_policy WHERE polrelid = {tables} \
+         UNION ALL SELECT ev_class, 'rule', rulename, pg_get_ruledef(oid, true) \
+                || CASE WHEN ev_enabled = 'D' THEN ' /* disabled */' ELSE '' END \
+            FROM pg_rewrite WHERE ev_class = {tables} AND rulename <> '_RETURN' \
+         UNION ALL SELECT indrelid, 'replica identity', '', relname FROM pg_index JOIN pg_class c ON c.oid = indexrelid \
+            WHERE indrelid = {tables} AND indisreplident \
+         UNION ALL SELECT refobjid, 'sequence of', attname, format('AS %s MINVALUE %s MAXVALUE %s%s', seqtypid::regtype, \
+                seqmin, seqmax, CASE WHEN seqcycle THEN ' CYCLE' END) \
+            FROM pg_depend JOIN pg_sequence ON seqrelid = objid JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid) \
+            WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid = {tables} AND deptype IN ('a', 'i') \
+         UNION ALL SELECT attrelid, 'type of', attname, CASE typtype \
+                WHEN 'e' THEN format('ENUM (%s)', (SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder) \
+                    FROM pg_enum WHERE enumtypid = t.oid)) \
+                ELSE concat_ws(' ', format_type(typbasetype, typtypmod), CASE WHEN typnotnull THEN 'NOT NULL' END, \
+                    'DEFAULT ' || pg_get_expr(typdefaultbin, 0, true), \
+                    (SELECT string_agg(pg_get_constraintdef(oid, true), ' ' ORDER BY conname) FROM pg_constraint \
+                        WHERE contypid = t.oid AND contype = 'c')) END \
+            FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
+            WHERE attrelid = {tables} AND attnum > 0 AND NOT attisdropped AND typtype IN ('d', 'e')"
+    )
+}
+
+/// Moves the cast of an array to its items, as a dump and restore does.
 fn normalized(text: &str) -> String {
-    const ITEM: &str = "(?:'(?:[^']|'')*'|NULL)::character varying";
-    static ITEMS: LazyLock<Regex> = LazyLock::new(|| Regex::new(ITEM).expect("a valid pattern"));
-    static LISTS: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(&format!(r"(ARRAY\[{ITEM}(?:, {ITEM})*\])::text\[\]")).expect("a valid pattern"));
-    LISTS.replace_all(text, |list: &Captures<'_>| ITEMS.replace_all(&list[1], "${0}::text").into_owned()).into_owned()
+    const QUOTED: &str = r#"'(?:[^']|'')*'|"[^"]*""#;
+    static ITEM: LazyLock<String> = LazyLock::new(|| format!(r#"(?:{QUOTED}|\([^()]*\)|[^\[\](),'"])+"#));
+    static ITEMS: LazyLock<Regex> = LazyLock::new(|| Regex::new(&ITEM).expect("a valid pattern"));
+    static LISTS: LazyLock<Regex> = LazyLock::new(|| {
+        let of_type = r#"(?:"[^"]*"|[a-z_0-9. ]|\([0-9,]*\))+?"#;
+        Regex::new(&format!(r"ARRAY\[({0}(?:,{0})*)\](::{of_type})\[\]|{QUOTED}", *ITEM)).expect("a valid pattern")
+    });
+    let moved = LISTS.replace_all(text, |found: &Captures<'_>| {
+        let Some((items, cast)) = found.get(1).zip(found.get(2).map(|cast| cast.as_str())) else {
+            return found[0].to_owned();
+        };
+        let with_cast = |item: &Captures<'_>| format!("{}{cast}", item[0].strip_suffix(cast).unwrap_or(&item[0]));
+        format!("ARRAY[{}]", ITEMS.replace_all(items.as_str(), with_cast))
+    });
+    moved.into_owned()
 }
 
 /// The same SQL on one line, unless a name has a line break.
@@ -112,10 +168,15 @@ fn on_one_line(text: &str) -> String {
     replaced.into_owned()
 }
 
-/// `None` if the object was dropped during the query.
-fn line_of(row: &Named) -> Option<String> {
-    let body = on_one_line(&normalized(text_ref(row, "body")?));
-    Some(line(text_ref(row, "kind")?, text_ref(row, "name")?, &body, Dialect::Postgres))
+/// `None` if an object was dropped during the query.
+fn lines_of<'a>(rows: impl Iterator<Item = &'a Named>) -> Option<Lines> {
+    let mut lines = Lines::default();
+    for row in rows {
+        let body = on_one_line(&normalized(text_ref(row, "body")?));
+        let part = if text_ref(row, "is_detail") == Some("t") { &mut lines.details } else { &mut lines.definition };
+        part.push(line(text_ref(row, "kind")?, text_ref(row, "name")?, &body, Dialect::Postgres));
+    }
+    Some(lines).filter(|lines| !lines.definition.is_empty())
 }
 
 impl Postgres {
@@ -147,9 +208,7 @@ impl Postgres {
             };
             for name in batch {
                 let oid = Some(oids[name].as_str());
-                let lines: Option<Vec<String>> =
-                    rows.iter().filter(|row| text_ref(row, "relation") == oid).map(line_of).collect();
-                if let Some(lines) = lines.filter(|lines| !lines.is_empty()) {
+                if let Some(lines) = lines_of(rows.iter().filter(|row| text_ref(row, "relation") == oid)) {
                     known.store(key, name, lines, |event| self.context.event(event));
                 }
             }
@@ -169,6 +228,14 @@ mod tests {
     fn varchar_list_is_the_same_after_a_restore() {
         let created = "s::text = ANY (ARRAY['a'::character varying, 'b'', ]'::character varying]::text[])";
         let restored = "s::text = ANY (ARRAY['a'::character varying::text, 'b'', ]'::character varying::text])";
+        assert_eq!([normalized(created), normalized(restored)], [restored, restored]);
+    }
+
+    #[test]
+    fn any_array_cast_moves_to_the_items_but_not_within_a_constant() {
+        let created = "c::inet = ANY (ARRAY['10.0.0.0/8'::cidr, '11.0.0.0/8'::cidr]::inet[]) OR n <> 'ARRAY[1]::int[]'";
+        let restored =
+            "c::inet = ANY (ARRAY['10.0.0.0/8'::cidr::inet, '11.0.0.0/8'::cidr::inet]) OR n <> 'ARRAY[1]::int[]'";
         assert_eq!([normalized(created), normalized(restored)], [restored, restored]);
     }
 }

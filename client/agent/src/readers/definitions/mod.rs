@@ -2,6 +2,7 @@
 //!
 //! An engine lists a database's tables with a cheap signature of each, and then reads only those that are due.
 
+mod masking;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -11,10 +12,10 @@ use std::time::{Duration, Instant};
 
 use unum_proto::model::{DiagnosticCode, TableSnapshot, Value};
 use unum_proto::schemas::current::TABLE_DEFINITIONS;
-use unum_proto::schemas::definition::differences;
+use unum_proto::schemas::definition::{MATERIALIZED_VIEW, differences};
 
 use self::text::Definition;
-pub(crate) use self::text::line;
+pub(crate) use self::text::{Lines, line};
 use super::context::Context;
 use super::evidence::{Event, EventKind};
 use super::rows::Rows;
@@ -65,6 +66,13 @@ fn table_event(name: &Name, verb: &str) -> Event {
     event(name, format!("Table {}.{} was {verb}", name.0, name.1))
 }
 
+/// Removes the rows of materialized views, which a replica before 0.5.0 would report as drift from an older agent's rows.
+pub(crate) fn withhold_views(table: &mut TableSnapshot) {
+    let is_own = table.schema.name.as_str() == TABLE && table.schema.position("is_server_complete").is_some();
+    let Some(at) = table.schema.position("definition").filter(|_| is_own) else { return };
+    table.rows.retain(|row| !matches!(&row[at], Value::Text(lines) if lines.contains(MATERIALIZED_VIEW)));
+}
+
 impl Definitions {
     /// Forgets the other databases. That is no event, because they may only have become invisible.
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {
@@ -112,13 +120,14 @@ impl Definitions {
     }
 
     /// Records all lines of a listed table.
-    pub(crate) fn store(&mut self, database: &str, name: &Name, lines: Vec<String>, mut report: impl FnMut(Event)) {
+    pub(crate) fn store(&mut self, database: &str, name: &Name, lines: Lines, mut report: impl FnMut(Event)) {
         let Some(table) = self.0.get_mut(database).and_then(|own| own.tables.get_mut(name)) else { return };
         (table.reads_due, table.read_at) = (table.reads_due.saturating_sub(1), Some(Instant::now()));
         let new = Definition::of(lines, now_us());
         match &table.definition {
             // The row keeps its time, or the history would store every table again each hour.
-            Some(old) if old.fingerprint == new.fingerprint => return,
+            Some(old) if old.fingerprint == new.fingerprint && old.details == new.details => return,
+            Some(old) if old.fingerprint == new.fingerprint => {}
             Some(old) if old.is_cut || new.is_cut => report(table_event(name, "changed")),
             Some(old) => {
                 for difference in differences(&old.text, &new.text) {
@@ -130,8 +139,10 @@ impl Definitions {
         table.definition = Some(new);
     }
 
-    /// Builds the table, and reports what it lacks.
-    pub(crate) fn table(&self, engine: &str, context: &Context) -> TableSnapshot {
+    /// Builds the table, and reports what it lacks. `sees_all` tells whether no database is hidden or excluded, if the
+    /// engine can know.
+    pub(crate) fn table(&self, engine: &str, sees_all: Option<bool>, context: &Context) -> TableSnapshot {
+        let is_server_complete = sees_all.map(|sees_all| sees_all && self.0.values().all(|own| own.is_complete));
         let (mut rows, mut unread) = (Vec::new(), Vec::new());
         for database in self.0.values() {
             for ((schema, name), table) in &database.tables {
@@ -149,9 +160,13 @@ impl Definitions {
                     database.is_complete.into(),
                     definition.is_some_and(|own| own.is_cut).into(),
                     is_unverified.into(),
+                    definition.map(|own| own.details.as_str()).into(),
+                    is_server_complete.into(),
                 ]);
             }
         }
+        let tables = self.0.values().flat_map(|database| database.tables.values());
+        context.note_backlog(TABLE, tables.filter(|table| table.read_at.is_none()).count());
         if let Some((schema, name)) = unread.first() {
             let why = format!("locked, unreadable or unread tables: {}, such as {schema}.{name}", unread.len());
             context.unavailable(Missing::new(TABLE, why, ""));

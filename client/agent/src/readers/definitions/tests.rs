@@ -8,8 +8,8 @@ fn poll(known: &mut Definitions, tables: &[(&str, Option<&str>)], rows_max: usiz
     let mut events = Vec::new();
     let due = known.list("s", listing.clone(), rows_max, |event| events.push(event.message));
     for name in &due {
-        let lines = listing[name].as_ref().unwrap().lines().map(str::to_owned).collect();
-        known.store("s", name, lines, |event| events.push(event.message));
+        let definition = listing[name].as_ref().unwrap().lines().map(str::to_owned).collect();
+        known.store("s", name, Lines { definition, details: Vec::new() }, |event| events.push(event.message));
     }
     (due.len(), events.join("; "))
 }
@@ -51,7 +51,7 @@ fn only_constants_that_look_like_secrets_are_masked() {
     for (kind, name, text, dialect) in [
         ("column", "password", "text DEFAULT 'it''s hush'::text", Dialect::Postgres),
         ("column", "url", "text DEFAULT 'mysql://a:hush@b'", Dialect::MySql),
-        ("constraint", "c", r"CHECK (`it's` <> `password` OR `a` = '\'hush')", Dialect::MySql),
+        ("constraint", "c", r"CHECK (`it's` + `password` = '\'hush')", Dialect::MySql),
         ("trigger", "g", r#"EXECUTE FUNCTION post('\', '{"api_key": "hush"}')"#, Dialect::Postgres),
     ] {
         assert!(!line(kind, name, text, dialect).contains("hush"), "{text}");

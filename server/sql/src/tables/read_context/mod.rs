@@ -323,6 +323,7 @@ impl ReadContext {
         let mut warnings = self.local_table_warnings(tables);
         let findings = self.finding_warnings(tables).into_iter();
         warnings.extend(findings.map(|message| coded(Diagnostic::new(DiagnosticCode::FindingsIncomplete, message))));
+        warnings.extend(super::schema_drift::warning(self, tables).map(coded));
         warnings.extend(self.overdue_warnings(tables));
         if nodes_up != nodes_total {
             warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));

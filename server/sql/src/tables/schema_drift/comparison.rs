@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use unum_proto::model::NodeKey;
-use unum_proto::schemas::definition::objects;
+use unum_proto::schemas::definition::{COLUMN_ORDER, is_verbatim, may_be_reworded, objects};
 
 use super::groups::Server;
 
@@ -12,6 +12,8 @@ pub(super) struct Definition<'a> {
     pub fingerprint: &'a str,
     /// `None` if they are truncated.
     pub lines: Option<&'a str>,
+    /// `None` from an agent before 0.5.0.
+    pub details: Option<&'a str>,
 }
 
 pub(super) struct Drift<'a> {
@@ -23,8 +25,38 @@ pub(super) struct Drift<'a> {
     pub reference: Option<&'a NodeKey>,
 }
 
-/// Compares the servers' definitions of one table. Parses each variant once, and none if all are equal.
+impl Drift<'_> {
+    /// The expected state. One that must not be run as it is becomes a comment.
+    pub(super) fn expected_text(&self) -> Option<String> {
+        let is_statement = self.object.starts_with("index ") || self.object.starts_with("trigger ");
+        self.expected
+            .map(|text| if is_statement && !is_verbatim(text) { format!("-- {text}") } else { text.to_owned() })
+    }
+}
+
+/// Compares the servers' definitions of one table, and the details of those that have any.
 pub(super) fn of_table<'a>(servers: Vec<(Server<'a>, Definition<'a>)>) -> impl Iterator<Item = Drift<'a>> + Send + 'a {
+    let as_definition = |(server, own): &(Server<'a>, Definition<'a>)| {
+        Some((*server, Definition { fingerprint: own.details?, lines: own.details, ..*own }))
+    };
+    let mut detailed: Vec<_> = servers.iter().filter_map(as_definition).collect();
+    // Without the reference, the others would be compared with each other.
+    if detailed.iter().map(|(server, _)| server.rank).max() != servers.iter().map(|(server, _)| server.rank).max() {
+        detailed.clear();
+    }
+    // Other columns are another order, which would be reported twice.
+    let columns = |own: &Definition<'a>| -> Vec<&'a str> {
+        objects(own.lines.unwrap_or_default()).into_keys().filter(|object| object.starts_with("column ")).collect()
+    };
+    let have_same_columns = servers
+        .windows(2)
+        .all(|pair| pair[0].1.fingerprint == pair[1].1.fingerprint || columns(&pair[0].1) == columns(&pair[1].1));
+    of_lines(servers).chain(of_lines(detailed).filter(move |drift| have_same_columns || drift.object != COLUMN_ORDER))
+}
+
+/// Parses each variant once, and none if all are equal.
+fn of_lines<'a>(servers: Vec<(Server<'a>, Definition<'a>)>) -> impl Iterator<Item = Drift<'a>> + Send + 'a {
+    let is_upgrading = servers.windows(2).any(|pair| pair[0].1.details.is_some() != pair[1].1.details.is_some());
     let mut variants: BTreeMap<&'a str, BTreeMap<&'a str, &'a str>> = BTreeMap::new();
     if servers.windows(2).any(|pair| pair[0].1.fingerprint != pair[1].1.fingerprint) {
         let are_whole = servers.iter().all(|(_, own)| own.lines.is_some());
@@ -39,16 +71,20 @@ pub(super) fn of_table<'a>(servers: Vec<(Server<'a>, Definition<'a>)>) -> impl I
     all.into_iter().flat_map(move |object| {
         let states: Vec<_> =
             servers.iter().map(|(server, own)| (*server, variants[own.fingerprint].get(object).copied())).collect();
-        of_object(object, &states)
+        let mut drift = of_object(object, &states);
+        let mut texts = states.iter().filter_map(|(_, text)| *text);
+        if is_upgrading && texts.any(may_be_reworded) && states.iter().all(|(_, text)| text.is_some()) {
+            drift.clear();
+        }
+        drift
     })
 }
 
-/// Compares the servers' states of one object. The most common state among the primaries is expected, or among all
-/// servers if there is no primary.
+/// Compares the servers' states of one object. The most common state among the servers of the highest rank is expected.
 pub(super) fn of_object<'a>(object: &'a str, states: &[(Server<'a>, Option<&'a str>)]) -> Vec<Drift<'a>> {
-    let has_primary = states.iter().any(|(server, _)| server.is_primary);
+    let highest = states.iter().map(|(server, _)| server.rank).max();
     let mut votes: BTreeMap<Option<&'a str>, (usize, &'a NodeKey)> = BTreeMap::new();
-    for (server, state) in states.iter().filter(|(server, _)| server.is_primary || !has_primary) {
+    for (server, state) in states.iter().filter(|(server, _)| Some(server.rank) == highest) {
         votes.entry(*state).or_insert((0, server.key)).0 += 1;
     }
     let most = votes.values().map(|(count, _)| *count).max();

@@ -1,9 +1,10 @@
 //! Finds the servers that should have the same tables.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::{Node, NodeStatus, State, StoredRow, Table};
 use unum_proto::model::{NodeKey, TableName, ValueRef};
+use unum_proto::schemas::REPLICATION;
 use unum_proto::schemas::evidence::TOPOLOGY;
 
 use super::{text, value};
@@ -13,7 +14,18 @@ const LABEL: &str = "schema_group";
 #[derive(Clone, Copy)]
 pub(super) struct Server<'a> {
     pub key: &'a NodeKey,
-    pub is_primary: bool,
+    pub rank: Rank,
+    /// Whether it replicates from another server of its group.
+    pub has_upstream: bool,
+}
+
+/// The servers of the highest rank in a group are its reference.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    Replica,
+    /// A primary that receives rows by logical replication.
+    Subscriber,
+    Primary,
 }
 
 /// A server, as it describes itself or as its replica does.
@@ -45,8 +57,13 @@ impl<'a> Member<'a> {
             (text(topology, first, "server_role") == Some("primary"), text(topology, first, "group_id"));
         let id = text(topology, first, "server_id").or(group.filter(|_| is_primary));
         let address = Address { id, host: Some(node.description.ip.as_str()), port: port(first, "port") };
-        let mut member =
-            Self { server: Server { key, is_primary }, address, has_replicas: false, upstreams: Vec::new() };
+        let rank = if is_primary { Rank::Primary } else { Rank::Replica };
+        let mut member = Self {
+            server: Server { key, rank, has_upstream: false },
+            address,
+            has_replicas: false,
+            upstreams: Vec::new(),
+        };
         for row in topology.node_rows(key) {
             match text(topology, row, "direction") {
                 Some("upstream") => member.upstreams.push(Address {
@@ -74,6 +91,13 @@ fn upstream<'a>(link: Address<'_>, candidates: &[&Member<'a>]) -> Option<&'a Nod
     let mut matches = candidates.iter().filter(|member| rank(member) == Some(best));
     let first = matches.next()?;
     matches.next().is_none().then_some(first.server.key)
+}
+
+fn is_subscriber(state: &State, key: &NodeKey) -> bool {
+    let Some(table) = REPLICATION.name.parse::<TableName>().ok().and_then(|name| state.tables.get(&name)) else {
+        return false;
+    };
+    table.node_rows(key).any(|row| text(table, row, "state").is_some_and(|state| state.starts_with("subscription ")))
 }
 
 /// Disjoint sets of nodes, as a map to each node's parent.
@@ -112,10 +136,11 @@ pub(super) fn of<'a>(state: &'a State, engines: &BTreeMap<&'a NodeKey, &'a str>)
             by_id.entry(id).or_default().push(member);
         }
     }
-    let mut sets = Sets::default();
+    let (mut sets, mut replicas) = (Sets::default(), BTreeSet::new());
     for member in members.values() {
         for source in member.upstreams.iter().filter_map(|link| upstream(*link, by_id.get(link.id?)?)) {
             sets.join(member.server.key, source);
+            replicas.insert(member.server.key);
         }
     }
     let mut first_by_label: BTreeMap<&str, &'a NodeKey> = BTreeMap::new();
@@ -128,7 +153,11 @@ pub(super) fn of<'a>(state: &'a State, engines: &BTreeMap<&'a NodeKey, &'a str>)
     }
     let mut groups: BTreeMap<(&NodeKey, &str), Vec<Server<'a>>> = BTreeMap::new();
     for (&key, &engine) in engines {
-        let server = members.get(key).map_or(Server { key, is_primary: false }, |member| member.server);
+        let rank = match members.get(key).map_or(Rank::Replica, |member| member.server.rank) {
+            Rank::Primary if is_subscriber(state, key) => Rank::Subscriber,
+            rank => rank,
+        };
+        let server = Server { key, rank, has_upstream: replicas.contains(key) };
         groups.entry((sets.root(key), engine)).or_default().push(server);
     }
     groups.into_values().filter(|group| group.len() > 1).collect()

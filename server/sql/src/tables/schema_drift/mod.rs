@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::{NodeStatus, StoredRow, Table};
 use unum_history::{Refused, Reservation};
-use unum_proto::model::{Row, TableName, ValueRef};
+use unum_proto::model::{Diagnostic, DiagnosticCode, Row, TableName, ValueRef};
 use unum_proto::schemas::current::TABLE_DEFINITIONS;
+use unum_proto::schemas::definition::MATERIALIZED_VIEW;
 use unum_proto::typed_rows;
 
 use self::comparison::{Definition, Drift};
@@ -25,7 +26,7 @@ typed_rows! {
     "table_name": Text, "Table name" => table;
     "object": Text, "Kind and name of the object; table for its existence, or fingerprint if a definition is truncated" => drift.object;
     "reason": Text, "missing, extra, different, or tie if there is no reference" => drift.reason;
-    "expected": Text, "The object on the reference; NULL if it has none, and in a tie" => drift.expected;
+    "expected": Text, "The object on the reference; NULL if it has none, and in a tie" => drift.expected_text();
     "actual": Text, "The object on this node; NULL if it has none" => drift.actual;
     "reference_node": Text, "A node that has the expected state, as type/id; NULL in a tie" => drift.reference.map(|node| node.to_string());
 }
@@ -48,19 +49,41 @@ pub(super) fn rows<'a>(
     _: &[(usize, String)],
     memory: &mut Reservation,
 ) -> Result<RowIter<'a>, Refused> {
-    let table = TABLE_DEFINITIONS.name.parse::<TableName>().ok().and_then(|name| view.table(&name));
-    let Some(table) = table else { return Ok(Box::new(std::iter::empty())) };
+    let Some((table, groups)) = grouped(view) else { return Ok(Box::new(std::iter::empty())) };
+    let sizes =
+        groups.iter().map(|group| group.iter().map(|server| table.node_rows(server.key).count()).sum::<usize>());
+    memory.resize(sizes.max().unwrap_or(0) * ROW_BYTES)?;
+    Ok(Box::new(groups.into_iter().flat_map(move |group| of_group(table, group))))
+}
+
+/// `table_definitions`, and the servers to compare.
+fn grouped(view: &ReadContext) -> Option<(&Table, Vec<Vec<Server<'_>>>)> {
+    let table = view.table(&TABLE_DEFINITIONS.name.parse::<TableName>().ok()?)?;
     let current =
         view.state.nodes_of(table).filter(|node| node.status_of(Some(TABLE_DEFINITIONS.name)) == NodeStatus::Up);
     let engines = current.filter_map(|node| {
         let key = &node.description.key;
         Some((key, text(table, table.node_rows(key).next()?, "engine")?))
     });
-    let groups = groups::of(&view.state, &engines.collect());
-    let sizes =
-        groups.iter().map(|group| group.iter().map(|server| table.node_rows(server.key).count()).sum::<usize>());
-    memory.resize(sizes.max().unwrap_or(0) * ROW_BYTES)?;
-    Ok(Box::new(groups.into_iter().flat_map(move |group| of_group(table, group))))
+    Some((table, groups::of(&view.state, &engines.collect())))
+}
+
+/// A warning if the query reads the drift, and the comparison skips tables of nodes that are up.
+pub(super) fn warning(view: &ReadContext, tables: &[(&str, &str)]) -> Option<Diagnostic> {
+    let (table, groups) = tables.contains(&(TABLE.schema, TABLE.name)).then(|| grouped(view))??;
+    let is_skipped =
+        |row: &StoredRow<'_>| is_true(table, *row, "is_unverified") || !is_true(table, *row, "is_schema_complete");
+    let mut partial = groups.iter().flatten().filter(|server| table.node_rows(server.key).any(|row| is_skipped(&row)));
+    let (first, others) = (partial.next()?.key, partial.count());
+    let more = if others > 0 { format!(" and {others} more") } else { String::new() };
+    let message =
+        format!("some tables of node {first}{more} are unread, locked or beyond rows_max, and were not compared");
+    let diagnostic = Diagnostic::new(DiagnosticCode::DataMissing, message).with_hint("see cluster_source_problems");
+    Some(diagnostic.with_node(first).with_table(TABLE_DEFINITIONS.name))
+}
+
+fn is_true(table: &Table, row: StoredRow<'_>, column: &str) -> bool {
+    matches!(value(table, row, column), ValueRef::Bool(true))
 }
 
 fn value<'a>(table: &Table, row: StoredRow<'a>, column: &str) -> ValueRef<'a> {
@@ -78,24 +101,32 @@ struct Published<'a> {
     tables: BTreeMap<(&'a str, &'a str), Option<Definition<'a>>>,
     /// The schemas in which a table without a row does not exist.
     complete: BTreeSet<&'a str>,
+    /// Whether that holds for all schemas, and the server is expected to have those of its upstream.
+    mirrors_all: bool,
+    /// Whether its agent is too old to list materialized views.
+    omits_views: bool,
 }
 
 impl<'a> Published<'a> {
     fn of(table: &'a Table, server: Server<'a>) -> Self {
         let (mut tables, mut complete) = (BTreeMap::new(), BTreeSet::new());
+        let mirrors_all =
+            server.has_upstream && table.node_rows(server.key).all(|row| is_true(table, row, "is_server_complete"));
+        let omits_views = table.node_rows(server.key).all(|row| text(table, row, "details").is_none());
         for stored in table.node_rows(server.key) {
-            let [schema, name, fingerprint, lines] =
-                ["schema_name", "table_name", "fingerprint", "definition"].map(|column| text(table, stored, column));
-            let [is_complete, is_cut, is_unverified] = ["is_schema_complete", "cut", "is_unverified"]
-                .map(|column| matches!(value(table, stored, column), ValueRef::Bool(true)));
+            let [schema, name, fingerprint, lines, details] =
+                ["schema_name", "table_name", "fingerprint", "definition", "details"]
+                    .map(|column| text(table, stored, column));
+            let [is_complete, is_cut, is_unverified] =
+                ["is_schema_complete", "cut", "is_unverified"].map(|column| is_true(table, stored, column));
             let (Some(schema), Some(name)) = (schema, name) else { continue };
             let (lines, fingerprint) = (lines.filter(|_| !is_cut), fingerprint.filter(|_| !is_unverified));
-            tables.insert((schema, name), fingerprint.map(|fingerprint| Definition { fingerprint, lines }));
+            tables.insert((schema, name), fingerprint.map(|fingerprint| Definition { fingerprint, lines, details }));
             if is_complete {
                 complete.insert(schema);
             }
         }
-        Self { server, tables, complete }
+        Self { server, tables, complete, mirrors_all, omits_views }
     }
 }
 
@@ -104,9 +135,17 @@ fn of_group<'a>(table: &'a Table, group: Vec<Server<'a>>) -> impl Iterator<Item 
     let names: BTreeSet<(&'a str, &'a str)> = servers.iter().flat_map(|own| own.tables.keys().copied()).collect();
     names.into_iter().flat_map(move |(schema, name)| {
         let (mut existence, mut definitions) = (Vec::new(), Vec::new());
+        // An unread relation may be a view too.
+        let may_be_view = |own: &Published<'_>| match own.tables.get(&(schema, name)) {
+            Some(Some(definition)) => definition.lines.is_some_and(|lines| lines.contains(MATERIALIZED_VIEW)),
+            Some(None) => !own.omits_views,
+            None => false,
+        };
         for own in &servers {
+            let is_known = (own.mirrors_all || own.complete.contains(schema))
+                && !(own.omits_views && servers.iter().any(may_be_view));
             let found = own.tables.get(&(schema, name)).copied();
-            if found.is_some() || own.complete.contains(schema) {
+            if found.is_some() || is_known {
                 existence.push((own.server, found.map(|_| "exists")));
             }
             if let Some(Some(definition)) = found {

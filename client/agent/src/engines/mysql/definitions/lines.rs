@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
-use unum_proto::schemas::definition::{IGNORED, INVALID, INVISIBLE};
+use unum_proto::schemas::definition::{self, COLUMN_ORDER, IGNORED, INVALID, INVISIBLE, OMITTED};
 
 use super::Described;
 use crate::engines::mysql::flavor::Flavor;
 use crate::engines::mysql::session::{identifier, integer};
-use crate::readers::definitions::{Name, line};
+use crate::readers::definitions::{Lines, Name, line};
 use crate::readers::redact::Dialect;
 use crate::readers::rows::{Named, text_ref};
 
@@ -17,7 +17,7 @@ use crate::readers::rows::{Named, text_ref};
 const DEFAULT_GENERATED: &str = "DEFAULT_GENERATED";
 
 /// `None` if the rows are incomplete, as after concurrent DDL.
-pub(super) fn of((schema, table): &Name, described: &Described, flavor: Flavor) -> Option<Vec<String>> {
+pub(super) fn of((schema, table): &Name, described: &Described, flavor: Flavor) -> Option<Lines> {
     let first_column = described.columns.first()?;
     // `SHOW GRANTS` lists a new global privilege before this connection has it.
     if flavor == Flavor::Mariadb && !cell(first_column, "privileges").contains("references") {
@@ -33,7 +33,7 @@ pub(super) fn of((schema, table): &Name, described: &Described, flavor: Flavor) 
         add("column", cell(row, "name"), column(row, flavor));
     }
     for (name, parts) in by_name(&described.indexes) {
-        let key = index(name, &parts, engine);
+        let key = index(name, &parts, engine, &unlisted(name, &parts, described, flavor));
         add("index", name, format!("ALTER TABLE {}.{} ADD {key}", identifier(schema), identifier(table)));
     }
     let keys = by_name(&described.key_columns);
@@ -48,7 +48,64 @@ pub(super) fn of((schema, table): &Name, described: &Described, flavor: Flavor) 
             format!("CHECK ({}){suffix}", expression(cell(row, "check_clause"), flavor)),
         );
     }
-    Some(lines)
+    // Row replication matches columns by their position.
+    let mut columns = Vec::from_iter(&described.columns);
+    columns.sort_by_key(|row| integer(row, "ordinal"));
+    let order = columns.iter().map(|row| identifier(cell(row, "name"))).collect::<Vec<_>>().join(", ");
+    let details = [
+        (COLUMN_ORDER, order.as_str()),
+        ("default collation", cell(storage, "table_collation")),
+        ("row format", cell(storage, "row_format")),
+    ];
+    Some(Lines { definition: lines, details: details.map(|(kind, text)| definition::line(kind, "", text)).into() })
+}
+
+/// The part of an index that `information_schema` lacks.
+enum Unlisted {
+    Nothing,
+    /// The period that stands for the last two columns, quoted.
+    Period(String),
+    Clause(String),
+}
+
+/// Whether an index may have such a part.
+pub(super) fn needs_statement(described: &Described, flavor: Flavor) -> bool {
+    by_name(&described.indexes).values().any(|parts| hidden_clause(parts, described, flavor).is_some())
+}
+
+/// The clause that an index may have without showing it.
+fn hidden_clause(parts: &[&Named], described: &Described, flavor: Flavor) -> Option<&'static str> {
+    let is_time = |part: &&Named| {
+        let column = described.columns.iter().find(|row| cell(row, "name") == cell(part, "column_name"));
+        column.is_some_and(|row| ["date", "timestamp"].iter().any(|start| cell(row, "column_type").starts_with(start)))
+    };
+    let is_unique = flavor == Flavor::Mariadb && cell(parts[0], "non_unique") == "0";
+    match cell(parts[0], "index_type") {
+        "FULLTEXT" => Some("WITH PARSER"),
+        _ if is_unique && parts.len() >= 2 && parts[parts.len() - 2..].iter().all(is_time) => Some("WITHOUT OVERLAPS"),
+        _ => None,
+    }
+}
+
+fn unlisted(name: &str, parts: &[&Named], described: &Described, flavor: Flavor) -> Unlisted {
+    static CLAUSES: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?:WITH PARSER (`(?:[^`]|``)+`))|(?:(`(?:[^`]|``)+`) WITHOUT OVERLAPS\))")
+            .expect("a valid pattern")
+    });
+    if cell(parts[0], "index_type") == "VECTOR" {
+        return Unlisted::Clause(format!("/* any DISTANCE or M{OMITTED}"));
+    }
+    let Some(clause) = hidden_clause(parts, described, flavor) else { return Unlisted::Nothing };
+    let head = if name == "PRIMARY" { "  PRIMARY KEY (".to_owned() } else { format!(" KEY {} (", identifier(name)) };
+    let mut lines = described.statement.iter().flat_map(|statement| statement.lines());
+    let Some(line) = lines.find(|line| !line.starts_with("  `") && line.contains(&head)) else {
+        return Unlisted::Clause(format!("/* any {clause}{OMITTED}"));
+    };
+    match CLAUSES.captures(line).map(|found| [1, 2].map(|at| found.get(at).map(|name| name.as_str()))) {
+        Some([Some(parser), _]) => Unlisted::Clause(format!("WITH PARSER {parser}")),
+        Some([_, Some(period)]) => Unlisted::Period(period.to_owned()),
+        _ => Unlisted::Nothing,
+    }
 }
 
 fn cell<'a>(row: &'a Named, column: &str) -> &'a str {
@@ -107,7 +164,7 @@ fn column(row: &Named, flavor: Flavor) -> String {
     clauses.into_iter().flatten().filter(|clause| !clause.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-fn index(name: &str, parts: &[&Named], engine: &str) -> String {
+fn index(name: &str, parts: &[&Named], engine: &str, unlisted: &Unlisted) -> String {
     let (first, method) = (parts[0], cell(parts[0], "index_type"));
     let head = match method {
         _ if name == "PRIMARY" => "PRIMARY KEY".to_owned(),
@@ -123,16 +180,22 @@ fn index(name: &str, parts: &[&Named], engine: &str) -> String {
         };
         if cell(row, "collation") == "D" { format!("{key} DESC") } else { key }
     };
+    let (mut keys, mut clause) = (parts.iter().map(part).collect::<Vec<_>>(), String::new());
+    match unlisted {
+        Unlisted::Nothing => {}
+        Unlisted::Period(period) => drop(keys.splice(keys.len() - 2.., [format!("{period} WITHOUT OVERLAPS")])),
+        Unlisted::Clause(text) => clause = format!(" {text}"),
+    }
     let options = [
         (method == "HASH", " USING HASH"),
         (method == "BTREE" && engine == "MEMORY", " USING BTREE"),
-        (method == "FULLTEXT", " /* any WITH PARSER is omitted */"),
+        (true, clause.as_str()),
         (cell(first, "is_visible") == "NO", INVISIBLE),
         (cell(first, "ignored") == "YES", IGNORED),
         (cell(first, "comment") == "disabled", INVALID),
     ];
     let options: String = options.into_iter().filter_map(|(applies, option)| applies.then_some(option)).collect();
-    format!("{head} ({}){options}", parts.iter().map(part).collect::<Vec<_>>().join(", "))
+    format!("{head} ({}){options}", keys.join(", "))
 }
 
 fn foreign_key(rules: &Named, parts: &[&Named]) -> String {
@@ -165,7 +228,7 @@ mod tests {
             row("name=i ordinal=1 column_name=a sub_part=8 collation=D non_unique=0 is_visible=NO"),
         ];
         assert_eq!(
-            index("i", &by_name(&rows)["i"], "InnoDB"),
+            index("i", &by_name(&rows)["i"], "InnoDB", &Unlisted::Nothing),
             "UNIQUE KEY `i` (`a`(8) DESC, (concat(`b`,'x'))) INVISIBLE"
         );
     }

@@ -1,5 +1,5 @@
-//! Reads table definitions from `information_schema`. `SHOW CREATE TABLE` would add one digest per table to the
-//! server's statement summary.
+//! Reads table definitions from `information_schema`. `SHOW CREATE TABLE` adds one digest per table to the
+//! server's statement summary, so it is used only for the indexes that need it.
 
 mod lines;
 mod queries;
@@ -17,7 +17,7 @@ use super::catalog::Catalog;
 use super::flavor::Flavor;
 use super::gaps::{NAMES_MAX, Parts, grant};
 use super::grants::{granted, has_any};
-use super::session::{identifier, rows};
+use super::session::{identifier, is_forbidden, is_refusal, rows};
 use super::workload::too_many_tables;
 use crate::readers::budget::timed;
 use crate::readers::context::Context;
@@ -37,6 +37,8 @@ struct Described {
     key_columns: Vec<Named>,
     checks: Vec<Named>,
     columns: Vec<Named>,
+    /// The result of `SHOW CREATE TABLE`, if it is needed and allowed.
+    statement: Option<String>,
 }
 
 pub(super) async fn read(
@@ -78,13 +80,22 @@ pub(super) async fn read(
             }
         }
     }
-    Ok(known.table(if flavor == Flavor::Mariadb { "mariadb" } else { "mysql" }, context))
+    // With MySQL's partial revokes, a global grant has exceptions.
+    let sees_all = has_any(&granted(&grants, "*.*"), sufficient_privileges(flavor))
+        && !grants.iter().any(|grant| grant.starts_with("REVOKE"))
+        && context.options().exclude_databases.is_empty();
+    Ok(known.table(if flavor == Flavor::Mariadb { "mariadb" } else { "mysql" }, Some(sees_all), context))
+}
+
+/// MariaDB hides constraints from an account that has only `SELECT`.
+fn sufficient_privileges(flavor: Flavor) -> &'static [&'static str] {
+    if flavor == Flavor::Mariadb { &["REFERENCES"] } else { &["REFERENCES", "SELECT"] }
 }
 
 /// Whether the grants reveal all of a database. Otherwise the server silently omits tables or columns, which would look
-/// dropped. MariaDB also hides constraints from an account that has only `SELECT`.
+/// dropped.
 fn sees_whole(database: &str, grants: &[String], flavor: Flavor) -> bool {
-    let sufficient: &[&str] = if flavor == Flavor::Mariadb { &["REFERENCES"] } else { &["REFERENCES", "SELECT"] };
+    let sufficient = sufficient_privileges(flavor);
     let own = format!("{}.*", identifier(database));
     let escaped = own.replace('_', "\\_").replace('%', "\\%");
     ["*.*", own.as_str(), escaped.as_str()].into_iter().any(|scope| has_any(&granted(grants, scope), sufficient))
@@ -103,6 +114,18 @@ async fn describe(parts: &mut Parts<'_>, database: &str, batch: &[Name]) -> Resu
         for row in found {
             let name = (text(&row, "table_schema").unwrap_or_default(), text(&row, "table_name").unwrap_or_default());
             (query.part)(tables.entry(name).or_default()).push(row);
+        }
+    }
+    let flavor = parts.server.flavor;
+    for ((schema, name), table) in tables.iter_mut().filter(|(_, table)| lines::needs_statement(table, flavor)) {
+        match rows(parts.conn, &format!("SHOW CREATE TABLE {}.{}", identifier(schema), identifier(name))).await {
+            Ok(found) => table.statement = text(&found.concat(), "create table"),
+            Err(error) if is_forbidden(&error) => {
+                tracing::debug!(%error, "the indexes' lines will name what they omit")
+            }
+            // The table is locked or gone.
+            Err(error) if is_refusal(&error) => table.columns.clear(),
+            Err(error) => return Err(error),
         }
     }
     Ok(tables)

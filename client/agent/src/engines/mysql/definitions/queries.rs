@@ -37,7 +37,10 @@ pub(super) fn all(server: &Server, database: &str, batch: &[Name]) -> Vec<Query>
         REFERENCED_TABLE_NAME, REFERENCED_COLUMN_NAME";
     let keys = select(keys, "KEY_COLUMN_USAGE", "TABLE_SCHEMA") + " AND REFERENCED_TABLE_NAME IS NOT NULL";
     let mut queries = vec![
-        Query { sql: select("ENGINE, TABLE_TYPE", "TABLES", "TABLE_SCHEMA"), part: |table| &mut table.storage },
+        Query {
+            sql: select("ENGINE, TABLE_TYPE, TABLE_COLLATION, `ROW_FORMAT`", "TABLES", "TABLE_SCHEMA"),
+            part: |table| &mut table.storage,
+        },
         Query { sql: select(&indexes, "STATISTICS", "TABLE_SCHEMA"), part: |table| &mut table.indexes },
         Query {
             sql: select(rules, "REFERENTIAL_CONSTRAINTS", "CONSTRAINT_SCHEMA"),
@@ -54,7 +57,7 @@ pub(super) fn all(server: &Server, database: &str, batch: &[Name]) -> Vec<Query>
         let sql = select("CONSTRAINT_NAME AS name, CHECK_CLAUSE, `ENFORCED`", from, "TABLE_SCHEMA");
         queries.push(Query { sql: sql + " AND CONSTRAINT_TYPE = 'CHECK'", part: |table| &mut table.checks });
     }
-    let columns = "COLUMN_NAME AS name, COLUMN_TYPE, COLLATION_NAME, IS_NULLABLE, COLUMN_DEFAULT, EXTRA, \
+    let columns = "COLUMN_NAME AS name, ORDINAL_POSITION AS ordinal, COLUMN_TYPE, COLLATION_NAME, IS_NULLABLE, COLUMN_DEFAULT, EXTRA, \
         GENERATION_EXPRESSION, `PRIVILEGES`";
     queries.push(Query { sql: select(columns, "COLUMNS", "TABLE_SCHEMA"), part: |table| &mut table.columns });
     queries
