@@ -110,3 +110,26 @@ async fn workload(kind: Kind) -> anyhow::Result<()> {
     monitor.expect(blocked, &format!("{holder} 1")).await;
     monitor.finish()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn session_that_waits_for_a_table_flush_is_no_head_of_a_lock_chain() -> anyhow::Result<()> {
+    let Some((server, url)) = super::mysql::start(Kind::Mysql, &[]).await? else { return Ok(()) };
+    server.query("CREATE TABLE app.u (id INT PRIMARY KEY); INSERT INTO app.u VALUES (1)")?;
+    let mut sessions = Vec::new();
+    for (sql, state) in [
+        ("SELECT SLEEP(600) FROM app.u", "User sleep"),
+        ("ANALYZE TABLE app.u; FLUSH TABLES", "Waiting for table flush"),
+        ("BEGIN; UPDATE app.t SET v = 'b'; SELECT * FROM app.u", "Waiting for table flush"),
+        ("UPDATE app.t SET v = 'c'", "updating"),
+    ] {
+        sessions.push(server.begin(sql)?);
+        let last = sql.rsplit("; ").next().unwrap().replace('\'', "''");
+        let find = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = '{last}' AND STATE = '{state}'");
+        until(&find, async || server.query(&find).ok().filter(|found| found == "1")).await?;
+    }
+    let mut monitor = Monitor::start(&node("n", &url, "")).await?;
+    let chain = "SELECT blocking_id IS NULL AS is_unknown, head_id, is_truncated FROM cluster_lock_waits ORDER BY 1";
+    monitor.expect(chain, "0 NULL true\n1 NULL true").await;
+    monitor.finish()
+}

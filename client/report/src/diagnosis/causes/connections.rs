@@ -25,6 +25,20 @@ pub(super) fn most_grown<'a>(case: Case<'a>, other: Case<'a>) -> Outcome<Option<
     }))
 }
 
+/// Finds evidence that connections were refused at a limit.
+fn refusals(case: Case<'_>) -> Outcome<Option<Link>> {
+    const MESSAGES: &[&str] = &[
+        "too many connections",
+        "too many clients",
+        "connection slots",
+        "max number of clients",
+        "max_user_connections",
+    ];
+    let error = with_code(case, &["53300", "1040", "1203", "1226"])?.or(case.poll_error(MESSAGES)?);
+    let counted = counter_rise(case, Measure::RefusedConnections.variables(), "refused connections")?;
+    Ok(error.or(case.logged(MESSAGES)?).or(counted))
+}
+
 /// The server's or a user's connection limit was reached. The client whose sessions grew most is named. If those
 /// sessions were busy, the cause of the slowness continues the chain.
 pub(super) const LIMIT: Cause = Cause {
@@ -33,17 +47,7 @@ pub(super) const LIMIT: Cause = Cause {
     symptoms: &[Connections, Errors, Down],
     settings: &[Lowered("max_connections max_user_connections maxclients")],
     test: |case, symptom| {
-        const MESSAGES: &[&str] = &[
-            "too many connections",
-            "too many clients",
-            "connection slots",
-            "max number of clients",
-            "max_user_connections",
-        ];
-        let error = with_code(case, &["53300", "1040", "1203", "1226"])?
-            .or(case.poll_error(MESSAGES)?)
-            .or(case.logged(MESSAGES)?);
-        let error = error.or(counter_rise(case, Measure::RefusedConnections.variables(), "refused connections")?);
+        let error = refusals(case)?;
         require(symptom.class == Connections || error.is_some())?;
         let clients = case.clients()?;
         let grown = most_grown(case, case.usual())?.filter(|(row, usual)| row.value("sessions") >= usual + 2.0);
@@ -118,7 +122,9 @@ pub(super) const LOGIN: Cause = Cause {
         }
         if error.is_none() && symptom.statement().is_empty() {
             let count = counter_rise(case, Measure::FailedLogins.variables(), "failed logins")?;
-            error = if count.is_some() { case.logged(MESSAGES)?.or(count) } else { None };
+            // The counter includes the refusals at the connection limit.
+            let is_explained = count.is_some() && refusals(case)?.is_some();
+            error = if count.is_some() { case.logged(MESSAGES)?.or(count.filter(|_| !is_explained)) } else { None };
         }
         // Fewer requests alone do not show that logins were rejected.
         if error.is_none() {

@@ -1,6 +1,8 @@
 //! How the definitions of a statement's tables changed as its symptom began.
 
-use unum_proto::schemas::definition::{Difference, IGNORED, INVALID, INVISIBLE, differences, is_verbatim};
+use unum_proto::schemas::definition::{
+    Difference, IGNORED, INVALID, INVISIBLE, differences, is_verbatim, may_be_reworded,
+};
 
 use crate::Record;
 use crate::diagnosis::case::{Case, DEFINITIONS, Outcome};
@@ -44,7 +46,13 @@ GROUP BY 1, 2, 3 ORDER BY 1, 2, 4 LIMIT {VERSIONS_MAX}",
         if (old.string("schema_name"), old.string("table_name")) == (schema, table) {
             for difference in differences(old.string("definition"), new.string("definition")) {
                 let link = versions.claim(format!("{}.", difference.describe(schema, table)));
-                changes.push(Change { link, table: new, difference });
+                let change = Change { link, table: new, difference };
+                // An upgrade of the agent is no change of the table.
+                let is_reworded = difference
+                    .old
+                    .zip(difference.new)
+                    .is_some_and(|(old, new)| may_be_reworded(old) || may_be_reworded(new));
+                changes.extend((!is_reworded || change.removes_index()).then_some(change));
             }
         }
     }

@@ -297,6 +297,18 @@ pub(super) const REJECTED_DATA: Cause = Cause {
     ..ERRORS
 };
 
+const STATEMENT_TIMEOUTS: &[&str] = &["57014", "1317", "1969", "3024"];
+const LOCK_TIMEOUTS: &[&str] = &["55P03", "1205", "3572"];
+
+fn counted_timeouts(case: Case<'_>) -> Outcome<Option<Link>> {
+    counter_rise(case, &["Max_execution_time_exceeded", "Max_statement_time_exceeded"], "statement timeouts")
+}
+
+/// Finds evidence that statements exceed their time limit.
+pub(super) fn timeouts(case: Case<'_>) -> Outcome<Link> {
+    found(with_code(case, STATEMENT_TIMEOUTS)?.or(counted_timeouts(case)?))
+}
+
 /// Statements are canceled by a statement or lock timeout. The cause of the slowness continues the chain. A lowered
 /// timeout does so only if the server was not busier than usual.
 pub(super) const TIMEOUT: Cause = Cause {
@@ -304,10 +316,8 @@ pub(super) const TIMEOUT: Cause = Cause {
     title: "Timeouts",
     test: |case, symptom| {
         const LIMITS: &str = "statement_timeout lock_timeout *lock_wait_timeout max_execution_time max_statement_time";
-        let error = with_code(case, &["57014", "55P03", "1205", "1317", "1969", "3024", "3572"])?;
-        let count =
-            counter_rise(case, &["Max_execution_time_exceeded", "Max_statement_time_exceeded"], "statement timeouts")?;
-        let explanation = Explanation::new(found(error.or(count))?)
+        let error = with_code(case, &[STATEMENT_TIMEOUTS, LOCK_TIMEOUTS].concat())?;
+        let explanation = Explanation::new(found(error.or(counted_timeouts(case)?))?)
             .advise("Find out why the statement is slow before you raise the timeout.");
         let change = match optional(settings::changed(case.onset(), symptom, &[Lowered(LIMITS)]))? {
             None => role_default(case, &["timeout", "_time"])?.map(Explanation::new),

@@ -177,7 +177,12 @@ pub(super) async fn explain(reader: &mut Reader<'_>, symptom: &Symptom) -> Resul
 
 impl Cause {
     fn try_on(&self, case: Case<'_>, symptom: &Symptom) -> Outcome<Trial> {
-        if !self.symptoms.contains(&symptom.class)
+        // A statement that times out has become slow, but has no successful executions to show it.
+        let is_timing_out = self.symptoms == plans::PLANS.symptoms
+            && symptom.class == Class::Errors
+            && !symptom.statement().is_empty()
+            && optional(errors::timeouts(case))?.is_some();
+        if !(self.symptoms.contains(&symptom.class) || is_timing_out)
             || !self.engines.is_empty() && !self.engines.contains(&case.engine()?)
         {
             return Ok(Trial::Inapplicable);

@@ -78,6 +78,7 @@ pub(super) fn errors(case: Case<'_>) -> Outcome<Vec<Symptom>> {
             // Rollbacks only stand in for errors that are not counted.
             let is_rollback = signal.name == ROLLBACKS.name;
             if follows_traffic(case, &episode)?
+                || signal.name == FAILED_LOGINS.name && are_refusals(during, &episode)?
                 || is_rollback && (case.has_error_codes()? || is_deliberate(during, &episode)?)
             {
                 continue;
@@ -138,6 +139,12 @@ fn never_succeeding(case: Case<'_>) -> Outcome<Option<Symptom>> {
         is_steady: true,
         ..Symptom::new(Class::Errors, range, claim.about(statement))
     }))
+}
+
+/// Whether most failed logins are refusals at the connection limit, which are a symptom of their own.
+fn are_refusals(case: Case<'_>, episode: &Episode) -> Outcome<bool> {
+    let refused: f64 = REFUSED.episodes(case)?.iter().map(|refusals| refusals.total).sum();
+    Ok(2.0 * refused >= episode.total)
 }
 
 /// Whether the failures merely grew in proportion to the requests, or are a negligible share of the requests.

@@ -17,6 +17,10 @@ use crate::readers::lock_chains;
 use crate::readers::rows::{Named, text_ref};
 use crate::readers::samples::SESSIONS_MAX;
 
+/// The states of sessions that wait for another session, with their `mode` in `lock_waits`.
+const UNLISTED_WAITS: [(&str, &str); 3] =
+    [("Waiting for table flush", "FLUSH"), ("Waiting for table level lock", "TABLE"), ("User lock", "USER")];
+
 /// A session that waits for a lock, and one that blocks it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Wait {
@@ -57,6 +61,7 @@ pub(super) async fn read(
         None if waits.is_empty() => return Ok(None),
         None => {}
     }
+    waits.extend(of_stalled_blockers(&waits, sessions));
     let open = snapshot.map(|snapshot| snapshot.transactions.as_slice()).unwrap_or_default();
     let is_complete = parts.missing.len() == reported
         && open.len() < SESSIONS_MAX
@@ -66,6 +71,21 @@ pub(super) async fn read(
     rows.truncate(most);
     add_statements(parts, &mut rows, sessions, open).await?;
     Ok(Some(rows))
+}
+
+/// The waits of blockers that are themselves held up, but not by a lock whose holder the server lists. Without them,
+/// such a session would count as the head of its chain.
+fn of_stalled_blockers(waits: &[Wait], sessions: &[Named]) -> Vec<Wait> {
+    let mut heads: BTreeSet<u64> = waits.iter().filter_map(|wait| wait.blocker).collect();
+    for wait in waits {
+        heads.remove(&wait.waiter);
+    }
+    let wait_of = |session: &Named| {
+        let (waiter, state) = (integer(session, "id"), text_ref(session, "state")?);
+        let (_, mode) = UNLISTED_WAITS.into_iter().find(|(known, _)| *known == state && heads.contains(&waiter))?;
+        Some(Wait { waiter, blocker: None, seconds: integer(session, "time"), object: None, mode: Some(mode.into()) })
+    };
+    sessions.iter().filter_map(wait_of).collect()
 }
 
 /// Adds the statements of both sessions. An idle blocker gets its last one.
