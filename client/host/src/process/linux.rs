@@ -85,18 +85,24 @@ fn find_listener(port: u16) -> Option<Listener> {
     let is_it = |socket: &procfs::net::TcpNetEntry| {
         socket.state == procfs::net::TcpState::Listen && socket.local_address.port() == port
     };
-    let inodes: Vec<u64> = all.filter(is_it).map(|socket| socket.inode).collect();
-    if inodes.is_empty() {
-        return None;
-    }
+    let (inodes, owners): (Vec<u64>, Vec<u32>) = all.filter(is_it).map(|socket| (socket.inode, socket.uid)).unzip();
+    let owner = *owners.first()?;
     let has = |process: &Process| {
         let mut open = process.fd().into_iter().flatten().flatten();
         open.any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
     };
-    let found = procfs::process::all_processes().ok()?.flatten().find(has);
+    let found = procfs::process::all_processes().ok()?.flatten().find(has).or_else(|| only_process_of(owner));
     // docker-proxy only forwards to the real server in a container.
     let process = found.filter(|found| found.stat().is_ok_and(|stat| stat.comm != "docker-proxy"));
     Some(Listener { port, process, found_at: Instant::now() })
+}
+
+/// The process of a user who runs exactly one. Only that user and root can see which process has a socket.
+fn only_process_of(uid: u32) -> Option<Process> {
+    let all = procfs::process::all_processes().ok()?.flatten();
+    // The directory of a process that has changed its user belongs to root.
+    let mut own = all.filter(|process| process.status().is_ok_and(|status| status.euid == uid));
+    own.next().filter(|_| own.next().is_none())
 }
 
 /// Converts seconds since boot to a Unix timestamp.

@@ -29,7 +29,7 @@ pub(crate) enum DatabaseCommand {
     /// The password is read from UNUM_DB_PASSWORD or prompted for, and saved in a private file. Without --admin, the
     /// database is not changed, and missing privileges are printed as a script. The command can be repeated.
     Add(Box<Add>),
-    /// Turn on KILL, SET CONFIG, plans or logs for a database of this host's agent.
+    /// Turn on KILL, SET CONFIG, plans, logs or collectors for a database of this host's agent.
     ///
     /// The command edits the agent's file, which a running agent reloads. Without --admin, the database is not changed,
     /// and missing privileges are printed as a script. Server settings are never changed. The command can be repeated.
@@ -137,7 +137,7 @@ pub(crate) async fn run(command: DatabaseCommand, program: &Program) -> Result<E
         DatabaseCommand::List(location) => list(&location.open()?),
         DatabaseCommand::Remove { node, location } => remove(&location.open()?, &node),
     };
-    result.map(|()| ExitCode::SUCCESS)
+    result.map(|()| ExitCode::SUCCESS).map_err(service::explained)
 }
 
 async fn add(Add { database, location, enroll, connection }: Add, program: &Program) -> Result<(), Error> {

@@ -27,6 +27,27 @@ pub(crate) fn is_running() -> Option<bool> {
     std::env::var_os(PID_VARIABLE).map(|pid| pid != "0")
 }
 
+/// Adds the likely cause to the error of a command that has joined the service, if it names a file that the service hides.
+pub(crate) fn explained(error: Error) -> Error {
+    let mut paths = std::env::args_os().filter_map(|argument| temporary_path(&argument.to_string_lossy()));
+    match (error, paths.find(|path| is_running() == Some(true) && !Path::new(path).exists())) {
+        (Error::Refused(why), Some(path)) => Error::Refused(format!(
+            "{why}. The sandbox of {} has its own /tmp and /var/tmp, so it cannot see {path}; use another directory, \
+             such as /run or /etc",
+            Service::UNIT
+        )),
+        (error, _) => error,
+    }
+}
+
+/// The path in a temporary directory that an argument or its URL names.
+fn temporary_path(argument: &str) -> Option<String> {
+    let decoded = argument.replace("%2F", "/").replace("%2f", "/");
+    let is_temporary =
+        |part: &&str| ["/tmp", "/var/tmp"].iter().any(|directory| Path::new(part).starts_with(directory));
+    decoded.split(['=', '&', '?', '@', ':']).find(is_temporary).map(str::to_owned)
+}
+
 /// Restarts the command in the service, if that uses `config` or, without one, owns `state_dir`. If the command could not
 /// run there, warns and returns.
 pub(crate) fn join(state_dir: &Path, config: Option<&Path>, inherit: Inherit) -> Result<(), Error> {
@@ -124,6 +145,17 @@ fn variables(environ: &[u8], withheld: &[&str]) -> Vec<(OsString, OsString)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn temporary_paths_are_found_in_options_and_urls() {
+        for (argument, expected) in [
+            ("mysql://unum@localhost?socket=%2Fvar%2Ftmp%2Fmysql.sock&a=b", Some("/var/tmp/mysql.sock")),
+            ("--password-file=/tmp/password", Some("/tmp/password")),
+            ("/srv/tmp/password", None),
+        ] {
+            assert_eq!(temporary_path(argument).as_deref(), expected);
+        }
+    }
 
     #[test]
     fn service_variables_keep_equals_signs_and_omit_withheld_names() {
