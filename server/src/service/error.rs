@@ -20,7 +20,7 @@ pub enum Error {
     /// The deadline expired after the read barrier.
     #[error(
         "the query did not finish within {} ms; narrow the query or raise the timeout (--timeout, \
-         max_execution_time, or timeout_ms over HTTP)",
+         timeout_ms over HTTP, or max_execution_time in a MySQL client)",
         .0.as_millis()
     )]
     Deadline(Duration),
