@@ -495,3 +495,36 @@ async fn agent_user_never_gets_the_credentials_of_root() -> Result<()> {
     }
     Ok(())
 }
+
+/// As under systemd, the agent can read neither the server's PID file nor its sockets.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn process_of_another_users_mariadb_is_found() -> Result<()> {
+    const USERS: [u32; 2] = [65_430, 65_431];
+    if let Some(why) = missing(true, &[]) {
+        skip(&why);
+        return Ok(());
+    }
+    let Some(mut database) = Database::start_current(Kind::Mariadb, &[]).await? else { return Ok(()) };
+    database.stop()?;
+    let host = Host::start().await?;
+    let (state, port) = (host.state.path().display().to_string(), database.port);
+    sh("install", &["-m755", binary("unum")?.to_str().unwrap(), &state])?;
+    let spawn = |user: u32, directory: &str, command: String| {
+        sh("chown", &["-R", &user.to_string(), directory])?;
+        let words = format!("--reuid={user} --regid={user} --clear-groups {command}");
+        let log = host.cluster.dir().join(format!("{user}.log"));
+        Process::spawn("setpriv".as_ref(), &Vec::from_iter(words.split(' ').map(str::to_owned)), &log)
+    };
+    let (data, address) = (database.path("data"), format!("--bind-address=127.0.0.1 --port={port}"));
+    let server = format!("mariadbd --no-defaults --datadir={data} --tmpdir={data} --socket={data}/socket {address}");
+    let _server = spawn(USERS[0], &database.path(""), server)?;
+    let file = format!(
+        "endpoints = {:?}\nstate_dir = '{state}'\n[[node]]\ntype = 'db'\nid = 'n'\ninterval = '1s'\n\
+         [[node.source]]\nkind = 'mysql'\ninterval = '1s'\nurl = 'mysql://root@127.0.0.1:{port}'\n",
+        host.cluster.endpoints()
+    );
+    std::fs::write(format!("{state}/agent.toml"), file)?;
+    let _agent = spawn(USERS[1], &state, format!("{state}/unum agent --config {state}/agent.toml"))?;
+    host.awaits("SELECT 1 FROM cluster_node_infos WHERE node_id = 'n' AND process_memory > 20e6").await
+}

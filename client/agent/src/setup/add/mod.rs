@@ -266,6 +266,7 @@ impl Addition<'_> {
             let number = saved.sources.iter().position(|source| source.spec.url.as_ref() == Some(&url));
             let number = number.ok_or_else(|| file.error("the file has changed; try again"))?;
             collectors::allow(file, (&saved, number), admin.as_ref(), *note).await?;
+            collectors::review(&file.find(&name(&saved))?, number, program, *note).await?;
         }
         Ok(())
     }
