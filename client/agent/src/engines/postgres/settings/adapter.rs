@@ -12,14 +12,13 @@ use unum_sdk::config::ConfigUpdate;
 use super::change::{Plan, refused};
 use super::files::{Access, Files, ONE_ROW};
 use super::next_start;
-use super::parameter::{Parameter, is_list, list_elements, needs_reset};
+use super::parameter::{Parameter, Parameters, is_list, list_elements, needs_reset};
 use super::reload_log::Mark;
-use super::values::{elements, number};
+use super::values::elements;
 use super::{PER_TRANSACTION, SETTINGS};
 use crate::engines::postgres::Postgres;
 use crate::engines::postgres::quoting::{literal, quoted};
 use crate::engines::postgres::session::{OpenError, Session, error_text};
-use crate::engines::rehearsal::{self, StartOption};
 use crate::readers::rows::text;
 use crate::source::Updated;
 use crate::source::adapter::{Adapter, Changed, Fault, Goal, NextStart, Remarks, Snapshot, Target, Written};
@@ -31,9 +30,6 @@ const RELOAD_PAUSE: Duration = Duration::from_millis(10);
 
 /// Settings that end a session, however busy it is.
 const SESSION_LIMITS: [&str; 2] = ["idle_session_timeout", "transaction_timeout"];
-
-/// By lowercase name.
-type Parameters = BTreeMap<String, Parameter>;
 
 struct Connection<'a> {
     source: &'a Postgres,
@@ -48,9 +44,7 @@ struct Connection<'a> {
     concerns_new_sessions: bool,
     /// After a reload whose complaints have not been read: where its lines begin, if the log can be read.
     reload: Option<Option<Mark>>,
-    /// The files' values before the write, and the entries that it has written.
-    earlier_values: Option<BTreeMap<String, String>>,
-    written: Vec<(String, Option<String>)>,
+    write: next_start::Write,
     unchecked: BTreeSet<&'static str>,
 }
 
@@ -124,8 +118,7 @@ impl Target for Postgres {
             sees_files: false,
             concerns_new_sessions: false,
             reload: None,
-            earlier_values: None,
-            written: Vec::new(),
+            write: next_start::Write::default(),
             unchecked: BTreeSet::new(),
         }))
     }
@@ -143,49 +136,6 @@ impl Connection<'_> {
             std::mem::replace(&mut self.session, session).close().await;
             self.is_shielded = true;
         }
-    }
-
-    /// The values that the files give the next start. If the role cannot read them, they follow from the running values.
-    async fn file_values(&self, running: &Parameters) -> Result<Option<BTreeMap<String, String>>, Fault> {
-        if let Some(files) = Files::read(&self.session, &self.access).await.map_err(|error| fault(&error))? {
-            return Ok(Some(files.into_values()));
-        }
-        let is_written = |name: &String| self.written.iter().any(|(written, _)| written == name);
-        if running.iter().any(|(name, one)| one.get("pending_restart") == "t" && !is_written(name)) {
-            return Ok(None);
-        }
-        let loaded = running.iter().filter(|(_, parameter)| parameter.get("source") == "configuration file");
-        let mut values: BTreeMap<_, _> = loaded.map(|(name, one)| (name.clone(), one.get("reset_val"))).collect();
-        values.extend(self.written.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))));
-        Ok(Some(values))
-    }
-
-    async fn test(&mut self, changes: &[Changed]) -> Result<NextStart, String> {
-        let text = |(Fault::Refused(why) | Fault::Unreachable(why)): Fault| why;
-        let running = parameters(&self.session).await.map_err(text)?;
-        let of = |changed: &Changed| running.get(&changed.key.to_lowercase());
-        if changes.iter().all(|changed| of(changed).is_some_and(next_start::is_independent)) {
-            return Ok(NextStart::Passes);
-        }
-        let (Some(before), Some(next)) = (self.earlier_values.take(), self.file_values(&running).await.map_err(text)?)
-        else {
-            return Err("other values wait for a restart, and the role cannot read pg_file_settings".into());
-        };
-        let options = [before, next].map(|mut values| {
-            let fixed = running.iter().filter(|(_, parameter)| parameter.get("source") == "command line");
-            values.extend(fixed.map(|(name, parameter)| (name.clone(), parameter.get("reset_val"))));
-            values.into_iter().map(|(name, value)| (name, Some(value))).collect::<Vec<StartOption>>()
-        });
-        let has_grown = |changed: &Changed| {
-            let unit = of(changed).map(|parameter| parameter.get("unit")).filter(|unit| !unit.is_empty());
-            let old = of(changed).and_then(|parameter| parameter.get("reset_val").parse::<f64>().ok());
-            number(&changed.value, unit.as_deref(), true).zip(old).is_some_and(|(new, old)| new >= old)
-        };
-        let may_conflict = changes.iter().any(|changed| changed.is_static && !has_grown(changed));
-        let segment_bytes = running.get("wal_segment_size").and_then(|size| size.get("reset_val").parse().ok());
-        let segment_bytes = segment_bytes.ok_or("the server does not show its wal_segment_size")?;
-        Ok(rehearsal::run(next_start::test(self.source, &self.session, changes, options, segment_bytes, may_conflict))
-            .await)
     }
 
     /// Replaces the keys whose values this session does not get with the rows of a new one.
@@ -297,8 +247,8 @@ impl Adapter for Connection<'_> {
             let keys: Vec<_> = updates.iter().map(|update| update.request.key.clone()).collect();
             self.renew(&mut before, &keys).await?;
         }
-        self.written.clear();
-        self.earlier_values = self.file_values(&before).await?;
+        self.write =
+            next_start::Write::begin(&self.session, &self.access, &before).await.map_err(|error| fault(&error))?;
         let (mut plans, mut entries) = (Vec::new(), Vec::new());
         for update in updates {
             let key = &update.request.key;
@@ -322,7 +272,7 @@ impl Adapter for Connection<'_> {
         }
         let errors = self.write(&entries).await?;
         let written = entries.iter().filter(|entry| !errors.contains_key(&entry.name));
-        self.written = written.map(|entry| (entry.name.to_lowercase(), entry.value.clone())).collect();
+        self.write.entries = written.map(|entry| (entry.name.to_lowercase(), entry.value.clone())).collect();
         let names: Vec<_> = entries.into_iter().map(|entry| entry.name).collect();
         let mut now = parameters(&self.session).await?;
         self.renew(&mut now, &names).await?;
@@ -358,7 +308,10 @@ impl Adapter for Connection<'_> {
     }
 
     async fn test_start(&mut self, changes: &[Changed]) -> NextStart {
-        self.test(changes).await.unwrap_or_else(NextStart::Untested)
+        match parameters(&self.session).await {
+            Ok(running) => self.write.test(self.source, &self.session, &self.access, &running, changes).await,
+            Err(Fault::Refused(why) | Fault::Unreachable(why)) => NextStart::Untested(why),
+        }
     }
 
     async fn restore(&mut self, _: ChangeId, _: u32, goals: &[Goal]) -> Result<Remarks, Fault> {

@@ -1,12 +1,17 @@
 //! Starts `postgres` on an empty data directory without sockets. It exits once it has checked all settings, loaded the
 //! libraries, allocated its shared memory and opened its log.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::parameter::Parameter;
+use tokio_postgres::Error;
+
+use super::files::{Access, Files};
+use super::parameter::{Parameter, Parameters};
+use super::values::number;
 use crate::engines::postgres::Postgres;
 use crate::engines::postgres::session::{Server, Session, error_text};
-use crate::engines::rehearsal::{Installation, Plan, Sandbox, StartOption, inconclusive};
+use crate::engines::rehearsal::{self, Installation, Plan, Sandbox, StartOption, inconclusive};
 use crate::readers::units;
 use crate::source::adapter::{Changed, NextStart};
 
@@ -31,19 +36,87 @@ const SMALL: [(&str, &str); 2] = [("shared_buffers", "16MB"), ("huge_pages", "of
 /// Finds what a restart-only setting must leave room for, and an empty data directory lacks.
 const STORED_STATE: &str = "SELECT 1 FROM pg_replication_slots UNION ALL SELECT 1 FROM pg_prepared_xacts";
 
+/// The values that the files give the next start, by lowercase name. `None` if they are unknown.
+type Values = Option<BTreeMap<String, String>>;
+
+/// What a write has done to the files.
+#[derive(Default)]
+pub(super) struct Write {
+    earlier: Values,
+    /// The entries that it has written or removed, by lowercase name.
+    pub entries: BTreeMap<String, Option<String>>,
+}
+
+impl Write {
+    pub(super) async fn begin(session: &Session, access: &Access, running: &Parameters) -> Result<Self, Error> {
+        Ok(Self { earlier: Self::default().values(session, access, running).await?, entries: BTreeMap::new() })
+    }
+
+    /// If the role cannot read the files, their values follow from the running ones.
+    async fn values(&self, session: &Session, access: &Access, running: &Parameters) -> Result<Values, Error> {
+        if let Some(files) = Files::read(session, access).await? {
+            return Ok(Some(files.into_values()));
+        }
+        if running.iter().any(|(name, one)| one.get("pending_restart") == "t" && !self.entries.contains_key(name)) {
+            return Ok(None);
+        }
+        let mut values: BTreeMap<_, _> = with_source(running, "configuration file").collect();
+        values.extend(self.entries.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?))));
+        Ok(Some(values))
+    }
+
+    pub(super) async fn test(
+        &self,
+        source: &Postgres,
+        session: &Session,
+        access: &Access,
+        running: &Parameters,
+        changes: &[Changed],
+    ) -> NextStart {
+        if changes.iter().all(|changed| running.get(&changed.key.to_lowercase()).is_some_and(is_independent)) {
+            return NextStart::Passes;
+        }
+        let (before, next) = match (self.earlier.clone(), self.values(session, access, running).await) {
+            (Some(before), Ok(Some(next))) => (before, next),
+            (_, Err(error)) => return NextStart::Untested(error_text(&error)),
+            _ => {
+                return NextStart::Untested(
+                    "other values wait for a restart, and the role cannot read pg_file_settings".into(),
+                );
+            }
+        };
+        let options = [before, next].map(|mut values| {
+            values.extend(with_source(running, "command line"));
+            values.into_iter().map(|(name, value)| (name, Some(value))).collect()
+        });
+        rehearsal::run(rehearse(source, session, running, changes, options)).await
+    }
+}
+
+fn with_source(running: &Parameters, source: &str) -> impl Iterator<Item = (String, String)> {
+    let found = running.iter().filter(move |(_, parameter)| parameter.get("source") == source);
+    found.map(|(name, parameter)| (name.clone(), parameter.get("reset_val")))
+}
+
 /// Whether a start checks a setting just as a reload does. That holds for the numbers and words that a session can set.
-pub(super) fn is_independent(parameter: &Parameter) -> bool {
+fn is_independent(parameter: &Parameter) -> bool {
     matches!(parameter.get("context").as_str(), "user" | "superuser") && parameter.get("vartype") != "string"
 }
 
-/// `may_conflict` tells whether a restart-only value has changed, other than by growing.
-pub(super) async fn test(
+fn has_grown(changed: &Changed, running: &Parameters) -> bool {
+    running.get(&changed.key.to_lowercase()).is_some_and(|parameter| {
+        let unit = Some(parameter.get("unit")).filter(|unit| !unit.is_empty());
+        let old = parameter.get("reset_val").parse::<f64>().ok();
+        number(&changed.value, unit.as_deref(), true).zip(old).is_some_and(|(new, old)| new >= old)
+    })
+}
+
+async fn rehearse(
     source: &Postgres,
     session: &Session,
+    running: &Parameters,
     changes: &[Changed],
     options: [Vec<StartOption>; 2],
-    segment_bytes: u64,
-    may_conflict: bool,
 ) -> Result<NextStart, String> {
     let server = &session.server;
     if !source.is_local(server) {
@@ -53,9 +126,11 @@ pub(super) async fn test(
     if plan.changes.is_empty() {
         return Ok(plan.passed());
     }
+    let segment_bytes = running.get("wal_segment_size").and_then(|size| size.get("reset_val").parse::<u64>().ok());
+    let segment_bytes = segment_bytes.ok_or("the server does not show its wal_segment_size")?;
     let pid = server.pid;
-    let running = source.context.read_files(move || directory_of_postmaster(pid)).await.flatten();
-    let sandbox = Sandbox::new(&source.context, installation(server, running)).await?;
+    let directory = source.context.read_files(move || directory_of_postmaster(pid)).await.flatten();
+    let sandbox = Sandbox::new(&source.context, installation(server, directory)).await?;
     let prepared = sandbox.run(PREPARE, &format!("{} {}\n", server.number / 10_000, segment_bytes >> 20)).await?;
     if !prepared.is_success {
         return Err(inconclusive(prepared.text.lines().last().unwrap_or_default()));
@@ -66,6 +141,7 @@ pub(super) async fn test(
             None => Ok(plan.blame(&why)),
         };
     }
+    let may_conflict = changes.iter().any(|changed| changed.is_static && !has_grown(changed, running));
     if may_conflict && !session.rows(STORED_STATE).await.map_err(|error| error_text(&error))?.is_empty() {
         return Err("a test lacks the server's replication slots and prepared transactions".into());
     }

@@ -1,5 +1,7 @@
 //! One row of `pg_settings`: how the server spells its values, and how it relates to the configuration files.
 
+use std::collections::BTreeMap;
+
 use unum_proto::model::config::parse_boolean;
 use unum_sdk::config::SettingFacts;
 
@@ -53,6 +55,9 @@ fn is_same_text(name: &str, running: &str, written: &str) -> bool {
 pub(super) fn needs_reset(name: &str, value: &str) -> bool {
     is_list(name) && elements(value).is_empty() && !NAME_LISTS.contains(&name)
 }
+
+/// By lowercase name.
+pub(super) type Parameters = BTreeMap<String, Parameter>;
 
 /// A setting's row of `pg_settings`.
 pub(super) struct Parameter(pub Named);
