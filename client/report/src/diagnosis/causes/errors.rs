@@ -315,11 +315,17 @@ pub(super) const TIMEOUT: Cause = Cause {
     id: "timeout",
     title: "Timeouts",
     test: |case, symptom| {
-        const LIMITS: &str = "statement_timeout lock_timeout *lock_wait_timeout max_execution_time max_statement_time";
         let error = with_code(case, &[STATEMENT_TIMEOUTS, LOCK_TIMEOUTS].concat())?;
         let explanation = Explanation::new(found(error.or(counted_timeouts(case)?))?)
             .advise("Find out why the statement is slow before you raise the timeout.");
-        let change = match optional(settings::changed(case.onset(), symptom, &[Lowered(LIMITS)]))? {
+        let mut limits = Vec::new();
+        if optional(timeouts(case))?.is_some() {
+            limits.push(Lowered("statement_timeout max_execution_time max_statement_time"));
+        }
+        if with_code(case, LOCK_TIMEOUTS)?.is_some() {
+            limits.push(Lowered("lock_timeout *lock_wait_timeout"));
+        }
+        let change = match optional(settings::changed(case.onset(), symptom, &limits))? {
             None => role_default(case, &["timeout", "_time"])?.map(Explanation::new),
             change => change,
         };

@@ -4,7 +4,7 @@ use super::settings::Trigger::{Changed, Lowered, SetTo};
 use super::{Cause, DEFAULTS, Depth, Explanation, SQL_ENGINES, definitions, settings};
 use crate::diagnosis::case::{Case, Outcome, found, heaviest, optional, require};
 use crate::diagnosis::evidence::Engine;
-use crate::diagnosis::symptoms::Class::{SlightlySlower, Slower, Waits};
+use crate::diagnosis::symptoms::Class::{Errors, SlightlySlower, Slower, Waits};
 use crate::diagnosis::symptoms::Symptom;
 use crate::diagnosis::text::{from_to, mentions, names, plain, shares_table, starts_with, tables};
 use crate::diagnosis::workload::{Statement, Totals};
@@ -26,12 +26,16 @@ pub(super) fn statement<'a>(case: Case<'a>, symptom: &Symptom) -> Outcome<Statem
 /// Finds evidence that the statement reads more than it did.
 pub(super) fn more_work(case: Case<'_>, symptom: &Symptom) -> Outcome<Link> {
     if let Some(statement) = optional(statement(case, symptom))?.filter(|one| one.now.rate() > 0.0) {
-        return match statement.more_work() {
+        let own = match statement.more_work() {
             Some(text) => {
-                Ok(case.statement_totals()?.claim(text).sharing(statement.share_of_slowdown(statement.work_factor())))
+                Some(case.statement_totals()?.claim(text).sharing(statement.share_of_slowdown(statement.work_factor())))
             }
-            None => new_scans(case, &statement),
+            None => optional(new_scans(case, &statement))?,
         };
+        // The statistics of a failing statement may cover only its executions before the onset.
+        if own.is_some() || symptom.class != Errors {
+            return found(own);
+        }
     }
     // Statements that are prepared for each execution, or that time out, have no statistics.
     let (usual, now) = case.rates(&["Handler_read_rnd_next", "tup_returned"])?;
