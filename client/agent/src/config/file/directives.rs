@@ -242,17 +242,18 @@ pub(super) fn write(value: &str, style: Style, syntax: Syntax) -> Result<String,
     if style == Style::Plain && !value.is_empty() && !value.contains(is_odd) {
         return Ok(value.to_owned());
     }
-    let mut written = String::from('"');
-    for c in value.chars() {
-        match (syntax, c) {
-            (_, '"' | '\\') => written.extend(['\\', c]),
-            (Syntax::Redis, '\n') => written.push_str("\\n"),
-            (Syntax::Redis, '\r') => written.push_str("\\r"),
-            (Syntax::Redis, '\t') => written.push_str("\\t"),
-            (Syntax::Ssh, '\n' | '\r') => return Err(refused()),
-            (_, c) => written.push(c),
-        }
+    match syntax {
+        Syntax::Redis => Ok(redis_quoted(value)),
+        Syntax::Ssh if value.contains(['\n', '\r']) => Err(refused()),
+        Syntax::Ssh => Ok(quoted(value)),
     }
-    written.push('"');
-    Ok(written)
+}
+
+fn quoted(word: &str) -> String {
+    format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\""))
+}
+
+/// One argument of a Redis directive.
+pub(crate) fn redis_quoted(word: &str) -> String {
+    quoted(word).replace('\n', "\\n").replace('\r', "\\r").replace('\t', "\\t")
 }

@@ -29,9 +29,9 @@ use unum_sdk::config::ConfigEntry;
 #[allow(deprecated)]
 pub use self::deprecated::Former;
 use self::directives::Syntax;
-pub(crate) use self::directives::{redis_directives, redis_name};
+pub(crate) use self::directives::{redis_directives, redis_name, redis_quoted};
 use self::encoding::Encoded;
-pub(crate) use self::mysql::{mysql_name, mysql_unescaped};
+pub(crate) use self::mysql::{mysql_name, mysql_quoted, mysql_unescaped};
 use self::scalar::{Scalar, Scalars};
 
 /// Size limit for a configuration file.

@@ -177,11 +177,15 @@ pub(super) fn write(value: &str, style: Style, before: &str) -> Result<String, S
     // The server may treat a non-ASCII byte as whitespace.
     let is_odd = |c: char| matches!(c, '#' | '\'' | '"' | '\\') || c.is_control() || !c.is_ascii();
     let is_plain = !value.is_empty() && value.trim() == value && !value.contains(is_odd);
-    let quote = match style {
-        Style::Quoted(quote) => quote,
-        _ if is_plain => return Ok(value.to_owned()),
-        _ => '"',
-    };
+    match style {
+        Style::Quoted(quote) => mysql_quoted(value, quote),
+        _ if is_plain => Ok(value.to_owned()),
+        _ => mysql_quoted(value, '"'),
+    }
+}
+
+/// An option's value between two of this quote.
+pub(crate) fn mysql_quoted(value: &str, quote: char) -> Result<String, String> {
     let mut written = String::from(quote);
     for c in value.chars() {
         match c {

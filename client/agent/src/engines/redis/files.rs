@@ -8,7 +8,7 @@ use unum_sdk::config::ConfigEntry;
 
 use super::Redis;
 use super::settings::bytes;
-use crate::config::file::{Format, redis_directives, redis_name};
+use crate::config::file::{Format, redis_directives, redis_name, redis_quoted};
 use crate::engines::rehearsal::StartOption;
 use crate::readers::metrics::matches;
 
@@ -59,7 +59,7 @@ impl Files {
             if name == "user" {
                 self.users.extend(arguments.first().cloned());
             }
-            let quoted: Vec<_> = arguments.iter().map(|word| quoted(word)).collect();
+            let quoted: Vec<_> = arguments.iter().map(|word| redis_quoted(word)).collect();
             self.options.push((written.clone(), Some(quoted.join(" "))));
             let adds_up = Format::Redis.adds_up(&name) && arguments.iter().all(|word| !word.is_empty());
             let known = self.directives.entry(name).or_default();
@@ -120,10 +120,6 @@ fn included(path: &Path) -> Option<BTreeSet<PathBuf>> {
             .map(|entry| entry.path())
             .collect(),
     )
-}
-
-fn quoted(word: &str) -> String {
-    format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r"))
 }
 
 /// The words or flags of a value, in one spelling.

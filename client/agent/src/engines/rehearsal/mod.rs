@@ -30,7 +30,6 @@ const OUTWARD_PARTS: [&str; 11] =
 
 /// The endings of the names of options that name a file.
 const FILE_ENDINGS: [&str; 5] = ["dir", "directory", "directories", "file", "path"];
-const NO_FILES: [&str; 2] = ["local_infile", "search_path"];
 
 /// What a program says if the sandbox's limits stop it.
 const SHORTAGES: [&str; 6] =
@@ -101,10 +100,16 @@ fn reaches_out(name: &str, value: &str, outward: &[&str]) -> bool {
     let mut words = value.split(|c: char| c.is_whitespace() || ",;:=\"'".contains(c));
     name == "user"
         || OUTWARD_PARTS.iter().chain(outward).any(|part| delimited.contains(part))
-        || FILE_ENDINGS.iter().any(|ending| name.ends_with(ending) && !NO_FILES.contains(&name.as_str()))
+        || names_file(&name, value)
         || words.any(|word| word.starts_with(['/', '~']) || word.contains(".."))
         || (!value.is_empty() && is_secret(&name))
         || is_secret_value(value)
+}
+
+fn names_file(name: &str, value: &str) -> bool {
+    let is_switch = ["on", "off"].iter().any(|word| value.eq_ignore_ascii_case(word));
+    // A search path lists schemas.
+    FILE_ENDINGS.iter().any(|ending| name.ends_with(ending)) && !is_switch && name != "search_path"
 }
 
 #[cfg(test)]
@@ -128,7 +133,9 @@ mod tests {
         ] {
             assert!(reaches_out(name, value, &[]), "{name}");
         }
-        for (name, value) in [("max_wal_size", "16"), ("TimeZone", "Europe/Oslo"), ("report_host", "db1")] {
+        for (name, value) in
+            [("max_wal_size", "16"), ("TimeZone", "Europe/Oslo"), ("report_host", "db1"), ("local_infile", "OFF")]
+        {
             assert!(!reaches_out(name, value, &[]), "{name}");
         }
     }

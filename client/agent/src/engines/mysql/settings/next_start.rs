@@ -6,6 +6,7 @@ use std::path::Path;
 use unum_proto::model::config::parse_size;
 
 use super::change::{literal_of, quoted_name};
+use crate::config::file::mysql_quoted;
 use crate::engines::mysql::flavor::Flavor;
 use crate::engines::mysql::session::Server;
 use crate::engines::rehearsal::{Installation, Plan, Sandbox, StartOption, inconclusive};
@@ -220,9 +221,10 @@ impl Test<'_> {
         let mut file = String::from("[mysqld]\n");
         for (name, value) in options.iter().filter(|(name, _)| !REPLACED.contains(&name.as_str())) {
             // The options of plugins that are not loaded must be no errors.
-            let escaped = |value: &String| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-            let value = value.as_ref().map(|value| format!("=\"{}\"", escaped(value))).unwrap_or_default();
-            file += &format!("loose-{name}{value}\n");
+            file += &match value {
+                Some(value) => format!("loose-{name}={}\n", mysql_quoted(value, '"')?),
+                None => format!("loose-{name}\n"),
+            };
         }
         for (name, cap) in CAPS.into_iter().filter(|(name, _)| self.is_capped(name)) {
             file += &format!("loose-{name}={cap}\n");

@@ -18,7 +18,7 @@ const REAL_PRECISION: f64 = 1e-5;
 /// The settings that list SQL names. The server does not expose which settings are lists.
 const NAME_LISTS: [&str; 2] = ["search_path", "temp_tablespaces"];
 
-/// The words that a file may have for those that the server shows in `DateStyle`.
+/// The server reads these words of `DateStyle` by their start, and shows each as the second word.
 const DATE_STYLES: [(&str, &str); 5] =
     [("noneuro", "mdy"), ("us", "mdy"), ("euro", "dmy"), ("postgres", "postgres"), ("default", "")];
 
