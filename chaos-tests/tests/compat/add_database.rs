@@ -1,13 +1,14 @@
 //! `unum database` against real servers. Grant scripts are run by each server's own client.
 
+mod other_users;
+
 use std::os::unix::fs::MetadataExt;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use tempfile::TempDir;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, until};
 use unum_chaos_tests::harness::databases::{Database, Kind};
-use unum_chaos_tests::harness::host::{missing, sh, skip};
 
 const PASSWORD: &str = "hush#/@:%?&";
 
@@ -420,111 +421,4 @@ async fn slow_table_is_only_a_warning() -> Result<()> {
     let added = host.run(&format!("database add postgres://127.0.0.1:{} --admin postgres", database.port), "")?;
     ensure!(added.code == Some(0) && added.stderr.contains("no answer in time"), "{added:?}");
     Ok(())
-}
-
-/// The UID of an agent's user. No other test uses it.
-const AGENT_USER: u32 = 65_432;
-
-/// The environment, the arguments and the standard input's name of each process that the agent's user can inspect.
-fn visible_to_agent_user() -> Result<String> {
-    let script = r#"for p in /proc/[0-9]*; do
-        [ -O $p ] && grep -qa database $p/cmdline && cat $p/environ $p/cmdline && readlink $p/fd/0; done"#;
-    let mut shell = Command::new("setpriv");
-    // The script also finds its own shell, so that must not have the variables of the test run.
-    shell.env_clear().args([format!("--reuid={AGENT_USER}"), format!("--regid={AGENT_USER}")]);
-    Ok(String::from_utf8_lossy(&shell.args(["--clear-groups", "sh", "-c", script]).output()?.stdout).into_owned())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn agent_user_never_gets_the_credentials_of_root() -> Result<()> {
-    if let Some(why) = missing(true, &[]) {
-        skip(&why);
-        return Ok(());
-    }
-    let Some(database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
-    database.query("CONFIG SET requirepass hush")?;
-    let host = Host::start().await?;
-    let state = host.state.path();
-    std::os::unix::fs::chown(state, Some(AGENT_USER), Some(AGENT_USER))?;
-    // The agent's user may be unable to reach the build directory.
-    let program = state.join("unum");
-    sh("install", &["-m755", binary("unum")?.to_str().unwrap(), program.to_str().unwrap()])?;
-    let input = host.cluster.dir().join("hush");
-    std::fs::write(&input, "hush\n")?;
-    let command = |password: &str| -> Result<Command> {
-        let mut command = Command::new(&program);
-        command.args(["database", "add", &format!("redis://127.0.0.1:{}", database.port), "--admin", "default"]);
-        command.env_clear().env("UNUM_STATE_DIR", state).env("UNUM_ENDPOINTS", &host.cluster.member(1).addr);
-        command.envs(["UNUM_ADMIN_PASSWORD", "PGPASSWORD", "MYSQL_PWD", "ANY_NAME"].map(|name| (name, password)));
-        command.stdin(std::fs::File::open(&input)?).stdout(Stdio::piped()).stderr(Stdio::piped());
-        Ok(command)
-    };
-    let rejected = command("wrong")?.output()?;
-    let error = String::from_utf8_lossy(&rejected.stderr);
-    ensure!(rejected.status.code() == Some(1) && error.contains("cannot log in as default"), "{rejected:?}");
-
-    // The command waits for this lock once it runs as the agent's user.
-    let lock = std::fs::File::open(state)?;
-    lock.lock()?;
-    let running = command("hush")?.spawn()?;
-    let visible = until("the command runs as the agent's user", async || {
-        visible_to_agent_user().ok().filter(|text| text.contains("--admin"))
-    })
-    .await;
-    drop(lock);
-    let added = running.wait_with_output()?;
-    let visible = visible?;
-    ensure!(!visible.contains("hush"), "{visible}");
-    ensure!(added.status.success() && added.stdout.is_empty(), "{added:?}");
-
-    // The agent's user could have changed the entry's URL, so root does not send it a password unattended.
-    let url = format!("redis://unum@127.0.0.1:{}", database.port);
-    let listed = host.succeeds(&format!("database list --config {}", state.join("agent.toml").display()), "")?;
-    for (node, is_accepted) in [(listed.split(' ').next().unwrap(), false), (url.as_str(), true)] {
-        let mut allow = Command::new(&program);
-        allow.args(["database", "allow", node, "kill", "--admin", "default"]).env_clear();
-        let output = allow.env("UNUM_STATE_DIR", state).env("UNUM_ADMIN_PASSWORD", "hush").output()?;
-        let expected = if is_accepted { "+client|kill" } else { url.as_str() };
-        let is_explained = String::from_utf8_lossy(&output.stderr).contains(expected);
-        ensure!(output.status.success() == is_accepted && is_explained && output.stdout.is_empty(), "{output:?}");
-    }
-    for entry in state.read_dir()? {
-        let path = entry?.path();
-        assert!(path == program || path.metadata()?.uid() == AGENT_USER, "{path:?}");
-    }
-    Ok(())
-}
-
-/// As under systemd, the agent can read neither the server's PID file nor its sockets.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn process_of_another_users_mariadb_is_found() -> Result<()> {
-    const USERS: [u32; 2] = [65_430, 65_431];
-    if let Some(why) = missing(true, &[]) {
-        skip(&why);
-        return Ok(());
-    }
-    let Some(mut database) = Database::start_current(Kind::Mariadb, &[]).await? else { return Ok(()) };
-    database.stop()?;
-    let host = Host::start().await?;
-    let (state, port) = (host.state.path().display().to_string(), database.port);
-    sh("install", &["-m755", binary("unum")?.to_str().unwrap(), &state])?;
-    let spawn = |user: u32, directory: &str, command: String| {
-        sh("chown", &["-R", &user.to_string(), directory])?;
-        let words = format!("--reuid={user} --regid={user} --clear-groups {command}");
-        let log = host.cluster.dir().join(format!("{user}.log"));
-        Process::spawn("setpriv".as_ref(), &Vec::from_iter(words.split(' ').map(str::to_owned)), &log)
-    };
-    let (data, address) = (database.path("data"), format!("--bind-address=127.0.0.1 --port={port}"));
-    let server = format!("mariadbd --no-defaults --datadir={data} --tmpdir={data} --socket={data}/socket {address}");
-    let _server = spawn(USERS[0], &database.path(""), server)?;
-    let file = format!(
-        "endpoints = {:?}\nstate_dir = '{state}'\n[[node]]\ntype = 'db'\nid = 'n'\ninterval = '1s'\n\
-         [[node.source]]\nkind = 'mysql'\ninterval = '1s'\nurl = 'mysql://root@127.0.0.1:{port}'\n",
-        host.cluster.endpoints()
-    );
-    std::fs::write(format!("{state}/agent.toml"), file)?;
-    let _agent = spawn(USERS[1], &state, format!("{state}/unum agent --config {state}/agent.toml"))?;
-    host.awaits("SELECT 1 FROM cluster_node_infos WHERE node_id = 'n' AND process_memory > 20e6").await
 }

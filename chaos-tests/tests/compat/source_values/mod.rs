@@ -12,6 +12,7 @@ mod mysql;
 mod mysql_evidence;
 mod mysql_restrictions;
 mod mysql_workload;
+mod pgbouncer;
 mod postgres;
 mod postgres_compatibility;
 mod postgres_evidence;

@@ -1,17 +1,13 @@
 //! PostgreSQL with missing grants or many databases, behind a real PgBouncer, and as an imitation of managed services.
 
-use std::path::Path;
 use std::time::Duration;
 
-use unum_chaos_tests::harness::cluster::{Process, binary, ports, until};
-use unum_chaos_tests::harness::host::{is_root, skip_unless};
+use unum_chaos_tests::harness::cluster::{binary, until};
 use unum_client::Program;
 use unum_client::sources::{self, Kind, SourceSpec, TableSelection};
 
 use super::postgres::{start, stop};
-use super::{Monitor, check, node};
-
-const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
+use super::{Monitor, check, node, pgbouncer};
 
 /// Replaces a system view with one that first runs a PL/pgSQL statement.
 fn intercept(view: &str, statement: &str) -> String {
@@ -143,29 +139,20 @@ async fn slow_locked_or_forbidden_objects_do_not_block_the_rows_of_other_objects
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn source_works_through_pgbouncer_in_transaction_mode() -> anyhow::Result<()> {
-    if skip_unless(&[PGBOUNCER, "--version"]) {
+    if pgbouncer::is_missing() {
         return Ok(());
     }
     let Some((mut server, _)) = start(&[]).await? else { return Ok(()) };
     server.query("ALTER ROLE unum SUPERUSER")?;
     server.query_in("template1", "CREATE TABLE t (id INT)")?;
     server.query("CREATE DATABASE absent")?;
-    let mut databases = format!("postgres = host=127.0.0.1 port={}\n", server.port);
+    let mut databases = vec!["postgres".to_owned()];
     for number in 0..13 {
         server.query(&format!("CREATE DATABASE d{number:02}"))?;
-        databases += &format!("d{number:02} = host=127.0.0.1 port={}\n", server.port);
+        databases.push(format!("d{number:02}"));
     }
-    let (port, [ini, users, log]) =
-        (ports::free()?, ["pgbouncer.ini", "users", "pgbouncer.log"].map(|name| server.path(name)));
-    std::fs::write(&users, "\"unum\" \"\"\n")?;
-    let settings = format!(
-        "[databases]\n{databases}[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = trust\n\
-         auth_file = {users}\npool_mode = transaction\nserver_round_robin = 1\nserver_login_retry = 1\n{}",
-        if is_root() { "user = nobody\n" } else { "" }
-    );
-    std::fs::write(&ini, settings)?;
-    let _pooler = Process::spawn(Path::new(PGBOUNCER), &[ini], Path::new(&log))?;
-    until("PgBouncer listens", async || std::net::TcpStream::connect(("127.0.0.1", port)).ok()).await?;
+    let settings = "server_round_robin = 1\nserver_login_retry = 1";
+    let (_pooler, port) = pgbouncer::start(&server, &databases, &["unum"], settings).await?;
     let url = format!("postgres://unum@127.0.0.1:{port}/postgres");
     let mut monitor = Monitor::start(&node("n", &url, "").replace("'30s'", "'120s'")).await?;
 

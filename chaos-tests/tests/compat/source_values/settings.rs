@@ -15,7 +15,7 @@ type Case = (&'static str, &'static str, &'static str);
 /// The warnings that depend on the account and on the server's files, and not on the value.
 const CAVEATS: &str = "the value will be lost|the value is already in effect";
 
-/// The warnings for settings that concern files, addresses or TLS.
+/// The warnings for settings that concern files, addresses or TLS. Only a change of all settings may have them.
 const OUTWARD: &str = "connections use the earlier value|the next start is untested, because a test of";
 
 const MYSQL: &[Case] = &[
@@ -378,10 +378,10 @@ impl Subject {
             "SELECT `key`, desired, state, error FROM config_change_nodes WHERE change_id = {} \
              AND NOT (state = '{state}' AND {})",
             self.last_change,
-            if error.is_empty() {
-                format!("(error IS NULL OR error REGEXP '^({CAVEATS}|{OUTWARD})')")
-            } else {
-                format!("IFNULL(error, '') LIKE '%{error}%'")
+            match error {
+                "" => format!("(error IS NULL OR error REGEXP '^({CAVEATS})')"),
+                OUTWARD => format!("(error IS NULL OR error REGEXP '^({CAVEATS}|{OUTWARD})')"),
+                _ => format!("IFNULL(error, '') LIKE '%{error}%'"),
             }
         );
         let pending = format!(
@@ -614,7 +614,7 @@ impl Subject {
         });
         let respelled: Vec<_> = respelled.collect();
         for assignments in [all, respelled] {
-            self.sets(&format!("{} ENFORCE", assignments.join(", ")), "applied", "").await?;
+            self.sets(&format!("{} ENFORCE", assignments.join(", ")), "applied", OUTWARD).await?;
             self.expect_no_drift(&self.last_change.clone()).await?;
         }
         self.monitor.finish()

@@ -1,43 +1,30 @@
 //! Collectors behind Debian's PgBouncer, which exits if a client hangs up on its own cancel request.
 
-use std::path::Path;
-
 use anyhow::{Result, ensure};
-use unum_chaos_tests::harness::cluster::{Process, ports, until};
 use unum_chaos_tests::harness::databases::Kind;
-use unum_chaos_tests::harness::host::{is_root, sh, skip_unless};
+use unum_chaos_tests::harness::host::sh;
 
 use super::{OPT_IN, server};
-use crate::source_values::{Monitor, node};
-
-const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
+use crate::source_values::{Monitor, node, pgbouncer};
 
 /// More rows than `rows_max`, from a query that keeps running.
 const TOO_MANY_ROWS: &str = "SELECT n, repeat('x', 100) AS filler, pg_sleep((n > 1000)::int * 60)::text AS pause \
     FROM generate_series(1, 2000) n";
 
 async fn cancel_collectors(ssl_mode: &str, count: usize) -> Result<()> {
-    if skip_unless(&[PGBOUNCER, "--version"]) {
+    if pgbouncer::is_missing() {
         return Ok(());
     }
     let Some(database) = server(Kind::Postgres, &[]).await? else { return Ok(()) };
-    let port = ports::free()?;
-    let [ini, users, log, key, certificate] =
-        ["ini", "users", "pooler.log", "key", "crt"].map(|name| database.path(name));
+    let [key, certificate] = ["key", "crt"].map(|name| database.path(name));
     let request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout".split(' ');
     sh("openssl", &request.chain([key.as_str(), "-out", &certificate]).collect::<Vec<_>>())?;
     sh("chmod", &["644", &key])?;
-    std::fs::write(&users, "\"postgres\" \"\"\n\"asker\" \"\"\n")?;
-    let settings = format!(
-        "[databases]\npostgres = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n\
-         unix_socket_dir =\nauth_type = trust\nauth_file = {users}\npool_mode = transaction\n\
-         client_tls_sslmode = allow\nclient_tls_ca_file = {certificate}\nclient_tls_key_file = {key}\nclient_tls_cert_file = {certificate}\n{}",
-        database.port,
-        if is_root() { "user = nobody\n" } else { "" }
+    let tls = format!(
+        "client_tls_sslmode = allow\nclient_tls_ca_file = {certificate}\nclient_tls_key_file = {key}\n\
+         client_tls_cert_file = {certificate}"
     );
-    std::fs::write(&ini, settings)?;
-    let mut pooler = Process::spawn(Path::new(PGBOUNCER), &[ini], Path::new(&log))?;
-    until("PgBouncer listens", async || std::net::TcpStream::connect(("127.0.0.1", port)).ok()).await?;
+    let (mut pooler, port) = pgbouncer::start(&database, &["postgres".into()], &["postgres", "asker"], &tls).await?;
     let url = format!("postgres://postgres@127.0.0.1:{port}/postgres?sslmode={ssl_mode}");
     let mut monitor =
         Monitor::start(&node("n", &url, &format!("tables = ['status']\nrows_max = 10\n{OPT_IN}"))).await?;
