@@ -319,7 +319,7 @@ impl Database {
     fn client(&self, statement: &str) -> Command {
         let mut command = self.interactive_client();
         match self.kind {
-            Kind::Mariadb | Kind::Mysql => command.args(["-e", statement]),
+            Kind::Mariadb | Kind::Mysql => command.args(["--connect-timeout=30", "-e", statement]),
             Kind::Postgres => command.args(["-c", statement]),
             Kind::Redis => match statement.strip_suffix('"').and_then(|rest| rest.split_once(" \"")) {
                 Some((words, quoted)) => command.args(words.split(' ')).arg(quoted),

@@ -88,7 +88,14 @@ pub(super) async fn running(kind: Kind, session: &mut Session) -> anyhow::Result
         Kind::Postgres => "SELECT name, setting FROM pg_settings",
         Kind::Redis => "CONFIG GET *",
     };
-    Ok(values(session.rows(statement).await?))
+    let mut running = values(session.rows(statement).await?);
+    // MariaDB shows these sets in an arbitrary order.
+    for name in ["replicate_do_table", "replicate_ignore_table"] {
+        running.entry(name.to_owned()).and_modify(|tables| {
+            *tables = Vec::from_iter(tables.split(',').collect::<BTreeSet<_>>()).join(",");
+        });
+    }
+    Ok(running)
 }
 
 /// The last row of a name wins.

@@ -2,9 +2,13 @@
 //! is not restored, and must warn unless the server starts with the value.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use anyhow::{Context, ensure};
+use futures::future::try_join_all;
+use parking_lot::Mutex;
 use rand::prelude::*;
+use tokio::runtime::Handle;
 
 use super::fleet::{Fleet, Layout};
 use super::second_values;
@@ -23,14 +27,20 @@ pub(in crate::trials) const TRIAL: Trial = Trial {
         case!(Manual 3600 sample_of_mysql),
         case!(Manual 3600 sample_of_mariadb),
         case!(Manual 3600 postgres),
-        case!(Manual 28800 mysql),
-        case!(Manual 14400 mariadb),
+        case!(Manual 14400 mysql),
+        case!(Manual 7200 mariadb),
         case!(Manual 3600 redis),
     ],
 };
 
 /// The number of changes from which the share of warnings is judged.
 const SAMPLE: usize = 150;
+
+/// A sweep mostly waits for its servers to stop and start.
+const SERVERS_MAX: usize = 5;
+
+/// The fewest changes for which another server pays off.
+const SHARE_MIN: usize = 30;
 
 async fn ten_postgres_settings(seed: u64) -> anyhow::Result<()> {
     run(Kind::Postgres, seed, 10).await
@@ -66,6 +76,11 @@ struct Sweep {
     settings: Settings,
     /// The contents of the files that a change may write, before the next one.
     files: Vec<(String, Option<Vec<u8>>)>,
+    results: Arc<Mutex<Results>>,
+}
+
+#[derive(Default)]
+struct Results {
     /// The changes that were restored without a restart.
     restored: usize,
     /// The changes with which the server started, and how many of them had called that untested.
@@ -77,29 +92,43 @@ struct Sweep {
     untruths: Vec<String>,
 }
 
-/// Takes up to `count` changes, in an order that the seed decides.
+/// Takes up to `count` changes, in an order that the seed decides. Several servers share them.
 async fn run(kind: Kind, seed: u64, count: usize) -> anyhow::Result<()> {
-    let fleet = Fleet::start(Layout::packaged(kind)).await?;
-    fleet.client.query("ALTER HISTORY OFF").await?;
-    let mut changes = Vec::from_iter(second_values::derive(kind, &fleet.servers[0]).await?);
+    let first = Fleet::start(Layout::packaged(kind)).await?;
+    let mut changes = Vec::from_iter(second_values::derive(kind, &first.servers[0]).await?);
+    drop(first);
     changes.shuffle(&mut StdRng::seed_from_u64(seed));
     changes.truncate(count);
-    let settings = Settings::read(kind, &fleet.servers[0]).await?;
-    let (files, exceptions, untruths) = Default::default();
-    let mut sweep = Sweep { fleet, settings, files, restored: 0, harmless: 0, untested: 0, exceptions, untruths };
-    for (key, value) in &changes {
-        sweep.change(key, value).await.map_err(|error| error.context(format!("{key} = {value}")))?;
-    }
+    let (tried, results) = (changes.len(), Arc::<Mutex<Results>>::default());
+    let start = |share: &[(String, String)]| {
+        let (share, results) = (share.to_vec(), Arc::clone(&results));
+        // The harness blocks while a server stops.
+        tokio::task::spawn_blocking(move || Handle::current().block_on(sweep(kind, &share, results)))
+    };
+    let shares = changes.chunks(tried.div_ceil(SERVERS_MAX).max(SHARE_MIN));
+    let ends = try_join_all(shares.map(start)).await?;
 
-    let Sweep { restored, harmless, untested, exceptions, untruths, .. } = sweep;
-    let tried = changes.len();
+    let Results { restored, harmless, untested, exceptions, untruths } = std::mem::take(&mut *results.lock());
     print_line(&format!(
         "{tried} changes: {restored} restored, {harmless} harmless after a restart, {untested} of those called \
          untested; exceptions: {exceptions:?}"
     ));
     Violation::Lost.ensure(untruths.is_empty(), || untruths.join("\n"))?;
+    ends.into_iter().collect::<anyhow::Result<()>>()?;
     ensure!(3 * restored > tried, "too few of the derived values were applied");
     ensure!(tried < SAMPLE || 10 * untested <= harmless, "too many harmless changes have a warning");
+    Ok(())
+}
+
+async fn sweep(kind: Kind, changes: &[(String, String)], results: Arc<Mutex<Results>>) -> anyhow::Result<()> {
+    let fleet = Fleet::start(Layout::packaged(kind)).await?;
+    fleet.client.query("ALTER HISTORY OFF").await?;
+    let settings = Settings::read(kind, &fleet.servers[0]).await?;
+    let mut sweep = Sweep { fleet, settings, files: Vec::new(), results };
+    for (key, value) in changes {
+        let changed = sweep.change(key, value).await.with_context(|| format!("{key} = {value}"));
+        changed.inspect_err(|error| print_line(&format!("a share of the sweep has ended: {error:#}")))?;
+    }
     Ok(())
 }
 
@@ -117,7 +146,7 @@ impl Sweep {
         if !self.check_restored(key, &format!("{name}: the rollback"), rollback).await? {
             return Ok(());
         }
-        self.restored += 1;
+        self.results.lock().restored += 1;
 
         let change = Outcome::of_statement(&self.fleet.client, &statement).await?;
         if !self.check_restart(key, &name, &change).await? {
@@ -129,6 +158,11 @@ impl Sweep {
             self.fleet.restart_server(0).await.with_context(|| format!("the rollback is {rollback}"))?;
         }
         self.check_restored(key, &format!("{name}: the rollback after a restart"), rollback).await.map(drop)
+    }
+
+    fn contradict(&self, report: String) {
+        print_line(&format!("untrue: {report}"));
+        self.results.lock().untruths.push(report);
     }
 
     async fn roll_back(&self, change: &Outcome) -> anyhow::Result<Outcome> {
@@ -155,7 +189,7 @@ impl Sweep {
         // A text may be another spelling of the earlier value.
         let is_distinct = value.parse::<u64>().is_ok_and(|number| number > 0) || ["on", "off"].contains(&value);
         if change.state == "applied" && if is_running { !is_persisted } else { is_distinct } {
-            self.untruths.push(format!("{key} is {change}, but running: {is_running}, persisted: {is_persisted}"));
+            self.contradict(format!("{key} is {change}, but running: {is_running}, persisted: {is_persisted}"));
         }
     }
 
@@ -181,8 +215,12 @@ impl Sweep {
         };
         let is_untested = change.error.contains("the next start is untested");
         match &harm {
-            None => (self.harmless, self.untested) = (self.harmless + 1, self.untested + usize::from(is_untested)),
-            Some(harm) if change.error.is_empty() => self.untruths.push(format!("{name} is {change}, but {harm}")),
+            None => {
+                let mut results = self.results.lock();
+                results.harmless += 1;
+                results.untested += usize::from(is_untested);
+            }
+            Some(harm) if change.error.is_empty() => self.contradict(format!("{name} is {change}, but {harm}")),
             Some(_) => {}
         }
         if harm.is_some() || !change.error.is_empty() {
@@ -198,11 +236,11 @@ impl Sweep {
             return Ok(true);
         }
         print_line(&format!("exception: {what} is {outcome}; the server says {differences:?}"));
-        self.exceptions.insert(key.to_owned());
+        self.results.lock().exceptions.insert(key.to_owned());
         let error = outcome.error.to_lowercase();
         let is_named = outcome.state != "rejected" && differences.keys().all(|key| error.contains(key.as_str()));
         if !is_named && outcome.state != "pending" {
-            self.untruths.push(format!("{what} is {outcome}, but {differences:?}"));
+            self.contradict(format!("{what} is {outcome}, but {differences:?}"));
         }
         self.repair().await?;
         if outcome.state == "pending" {
@@ -224,8 +262,8 @@ impl Sweep {
 
     /// Restarts the server with its earlier files, so that an exception cannot affect the next settings.
     async fn repair(&mut self) -> anyhow::Result<()> {
-        if self.fleet.servers[0].is_running() {
-            self.fleet.servers[0].stop()?;
+        if self.fleet.servers[0].is_running() && self.fleet.servers[0].stop().is_err() {
+            print_line("the server did not shut down, and was killed");
         }
         for (path, bytes) in &self.files {
             match bytes {
