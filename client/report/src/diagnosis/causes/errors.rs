@@ -320,13 +320,14 @@ pub(super) const TIMEOUT: Cause = Cause {
             .advise("Find out why the statement is slow before you raise the timeout.");
         let mut limits = Vec::new();
         if optional(timeouts(case))?.is_some() {
-            limits.push(Lowered("statement_timeout max_execution_time max_statement_time"));
+            limits.extend(["statement_timeout", "max_execution_time", "max_statement_time"]);
         }
         if with_code(case, LOCK_TIMEOUTS)?.is_some() {
-            limits.push(Lowered("lock_timeout *lock_wait_timeout"));
+            limits.extend(["lock_timeout", "lock_wait_timeout", "innodb_lock_wait_timeout"]);
         }
-        let change = match optional(settings::changed(case.onset(), symptom, &limits))? {
-            None => role_default(case, &["timeout", "_time"])?.map(Explanation::new),
+        let sets_limit = |link: &Link| link.statement.as_deref().is_some_and(|text| mentions(text, &limits));
+        let change = match optional(settings::changed(case.onset(), symptom, &[Lowered(&limits.join(" "))]))? {
+            None => role_default(case, &limits)?.filter(sets_limit).map(Explanation::new),
             change => change,
         };
         // A lower timeout ends statements sooner, so it cannot add database time.
