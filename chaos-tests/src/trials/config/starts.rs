@@ -24,6 +24,12 @@ pub(in crate::trials) const TRIAL: Trial = Trial {
             Holds("my.cnf", "replicate_do_db = crm\n"), Set("replicate_do_db = 'crm'"), EndsQuietly, RollBack,
             Holds("my.cnf", "replicate_do_db = shop\n"),
         ]),
+        // MariaDB shows this set in an order that depends on the order in which it was given.
+        fault!(Area mariadb_restores_a_set_of_tables on Layout::packaged(Mariadb), [
+            Set("replicate_do_table = 'shop.t,crm.t,a.b'"), EndsQuietly,
+            Publishes("replicate_do_table", "a.b,crm.t,shop.t"), Set("replicate_do_table = 'crm.t'"), EndsQuietly,
+            RollBack, IsQuiet, Restart(0), Wait(3), Publishes("replicate_do_table", "a.b,crm.t,shop.t"),
+        ]),
         fault!(Area mariadb_persists_the_collation on Layout::packaged(Mariadb), [
             Set("character_set_server = 'latin1'"), EndsQuietly, Restart(0),
             Answers(0, "SELECT @@GLOBAL.collation_server", "latin1_swedish_ci"), Control("ROLLBACK CHANGE"),

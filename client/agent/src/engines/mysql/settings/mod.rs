@@ -32,6 +32,9 @@ const LOADS_PERSISTED: &str = "persisted_globals_load";
 /// Variables that MariaDB lists as global and writable, but that `SET GLOBAL` refuses.
 const MARIADB_SESSION_ONLY: [&str; 2] = ["sql_log_bin", "tcp_nodelay"];
 
+/// Sets that MariaDB shows in an order that depends on how they were given. Setting the shown value reorders it again.
+const MARIADB_SETS: [&str; 2] = ["replicate_do_table", "replicate_ignore_table"];
+
 /// The endings of names that tell a variable's unit. The server does not publish units, and `_size` can be a count.
 const UNITS: [(&str, &[&str]); 3] = [
     ("bytes", &["_buffer_size", "_buffer_pool_size", "_table_size", "_log_size", "_file_size", "_packet", "_bytes"]),
@@ -79,7 +82,7 @@ impl Described {
         if server.flavor != Flavor::Mariadb {
             return read(conn, server).await;
         }
-        if self.0.is_empty() || !self.update(&rows(conn, "SHOW GLOBAL VARIABLES").await?) {
+        if self.0.is_empty() || !self.update(&with_sorted_sets(rows(conn, "SHOW GLOBAL VARIABLES").await?)) {
             self.0 = variables(conn, server, None).await?;
         }
         entries(conn, server, self.0.clone()).await
@@ -177,7 +180,7 @@ async fn variables(conn: &mut Conn, server: &Server, only: Option<&str>) -> Resu
              FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE <> 'SESSION ONLY'{} ORDER BY 1",
             filter("AND")
         );
-        return rows(conn, &sql).await;
+        return Ok(with_sorted_sets(rows(conn, &sql).await?));
     }
     let mut found = rows(conn, &format!("SHOW GLOBAL VARIABLES{}", filter("WHERE"))).await?;
     for row in &mut found {
@@ -190,6 +193,18 @@ async fn variables(conn: &mut Conn, server: &Server, only: Option<&str>) -> Resu
         }
     }
     Ok(found)
+}
+
+fn with_sorted_sets(mut variables: Vec<Named>) -> Vec<Named> {
+    let is_set = |row: &Named| text(row, "variable_name").is_some_and(|name| MARIADB_SETS.contains(&name.as_str()));
+    for (column, value) in variables.iter_mut().filter(|row| is_set(row)).flatten() {
+        if let ("value", Value::Text(list)) = (column.as_str(), value) {
+            let mut items: Vec<&str> = list.split(',').collect();
+            items.sort_unstable();
+            *list = items.join(",");
+        }
+    }
+    variables
 }
 
 /// MySQL shows both booleans and enumerations as ON or OFF, but selects only booleans as numbers.
