@@ -2,11 +2,9 @@
 //! is not restored, and must warn unless the server starts with the value.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
-use parking_lot::Mutex;
 use rand::prelude::*;
 use tokio::runtime::Handle;
 
@@ -76,7 +74,7 @@ struct Sweep {
     settings: Settings,
     /// The contents of the files that a change may write, before the next one.
     files: Vec<(String, Option<Vec<u8>>)>,
-    results: Arc<Mutex<Results>>,
+    results: Results,
 }
 
 #[derive(Default)]
@@ -90,46 +88,68 @@ struct Results {
     exceptions: BTreeSet<String>,
     /// Each report that the server has contradicted.
     untruths: Vec<String>,
+    /// The error of each share that ended early.
+    failures: Vec<String>,
+}
+
+impl Results {
+    fn merged(mut self, other: Self) -> Self {
+        self.restored += other.restored;
+        self.harmless += other.harmless;
+        self.untested += other.untested;
+        self.exceptions.extend(other.exceptions);
+        self.untruths.extend(other.untruths);
+        self.failures.extend(other.failures);
+        self
+    }
 }
 
 /// Takes up to `count` changes, in an order that the seed decides. Several servers share them.
 async fn run(kind: Kind, seed: u64, count: usize) -> anyhow::Result<()> {
     let first = Fleet::start(Layout::packaged(kind)).await?;
     let mut changes = Vec::from_iter(second_values::derive(kind, &first.servers[0]).await?);
-    drop(first);
     changes.shuffle(&mut StdRng::seed_from_u64(seed));
     changes.truncate(count);
-    let (tried, results) = (changes.len(), Arc::<Mutex<Results>>::default());
+    let (tried, mut first) = (changes.len(), Some(first));
     let start = |share: &[(String, String)]| {
-        let (share, results) = (share.to_vec(), Arc::clone(&results));
+        let (share, fleet) = (share.to_vec(), first.take());
         // The harness blocks while a server stops.
-        tokio::task::spawn_blocking(move || Handle::current().block_on(sweep(kind, &share, results)))
+        tokio::task::spawn_blocking(move || Handle::current().block_on(sweep(kind, fleet, &share)))
     };
     let shares = changes.chunks(tried.div_ceil(SERVERS_MAX).max(SHARE_MIN));
-    let ends = try_join_all(shares.map(start)).await?;
+    let results: Vec<Results> = try_join_all(shares.map(start)).await?.into_iter().collect::<anyhow::Result<_>>()?;
 
-    let Results { restored, harmless, untested, exceptions, untruths } = std::mem::take(&mut *results.lock());
+    let Results { restored, harmless, untested, exceptions, untruths, failures } =
+        results.into_iter().fold(Results::default(), Results::merged);
     print_line(&format!(
         "{tried} changes: {restored} restored, {harmless} harmless after a restart, {untested} of those called \
          untested; exceptions: {exceptions:?}"
     ));
     Violation::Lost.ensure(untruths.is_empty(), || untruths.join("\n"))?;
-    ends.into_iter().collect::<anyhow::Result<()>>()?;
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
     ensure!(3 * restored > tried, "too few of the derived values were applied");
     ensure!(tried < SAMPLE || 10 * untested <= harmless, "too many harmless changes have a warning");
     Ok(())
 }
 
-async fn sweep(kind: Kind, changes: &[(String, String)], results: Arc<Mutex<Results>>) -> anyhow::Result<()> {
-    let fleet = Fleet::start(Layout::packaged(kind)).await?;
+/// Takes one share of the changes. It starts a fleet unless it is given one.
+async fn sweep(kind: Kind, fleet: Option<Fleet>, changes: &[(String, String)]) -> anyhow::Result<Results> {
+    let fleet = match fleet {
+        Some(fleet) => fleet,
+        None => Fleet::start(Layout::packaged(kind)).await?,
+    };
     fleet.client.query("ALTER HISTORY OFF").await?;
     let settings = Settings::read(kind, &fleet.servers[0]).await?;
-    let mut sweep = Sweep { fleet, settings, files: Vec::new(), results };
+    let mut sweep = Sweep { fleet, settings, files: Vec::new(), results: Results::default() };
     for (key, value) in changes {
-        let changed = sweep.change(key, value).await.with_context(|| format!("{key} = {value}"));
-        changed.inspect_err(|error| print_line(&format!("a share of the sweep has ended: {error:#}")))?;
+        if let Err(error) = sweep.change(key, value).await {
+            let failure = format!("a share of the sweep has ended: {key} = {value}: {error:#}");
+            print_line(&failure);
+            sweep.results.failures.push(failure);
+            break;
+        }
     }
-    Ok(())
+    Ok(sweep.results)
 }
 
 impl Sweep {
@@ -146,7 +166,7 @@ impl Sweep {
         if !self.check_restored(key, &format!("{name}: the rollback"), rollback).await? {
             return Ok(());
         }
-        self.results.lock().restored += 1;
+        self.results.restored += 1;
 
         let change = Outcome::of_statement(&self.fleet.client, &statement).await?;
         if !self.check_restart(key, &name, &change).await? {
@@ -160,9 +180,9 @@ impl Sweep {
         self.check_restored(key, &format!("{name}: the rollback after a restart"), rollback).await.map(drop)
     }
 
-    fn contradict(&self, report: String) {
+    fn contradict(&mut self, report: String) {
         print_line(&format!("untrue: {report}"));
-        self.results.lock().untruths.push(report);
+        self.results.untruths.push(report);
     }
 
     async fn roll_back(&self, change: &Outcome) -> anyhow::Result<Outcome> {
@@ -216,9 +236,8 @@ impl Sweep {
         let is_untested = change.error.contains("the next start is untested");
         match &harm {
             None => {
-                let mut results = self.results.lock();
-                results.harmless += 1;
-                results.untested += usize::from(is_untested);
+                self.results.harmless += 1;
+                self.results.untested += usize::from(is_untested);
             }
             Some(harm) if change.error.is_empty() => self.contradict(format!("{name} is {change}, but {harm}")),
             Some(_) => {}
@@ -236,7 +255,7 @@ impl Sweep {
             return Ok(true);
         }
         print_line(&format!("exception: {what} is {outcome}; the server says {differences:?}"));
-        self.results.lock().exceptions.insert(key.to_owned());
+        self.results.exceptions.insert(key.to_owned());
         let error = outcome.error.to_lowercase();
         let is_named = outcome.state != "rejected" && differences.keys().all(|key| error.contains(key.as_str()));
         if !is_named && outcome.state != "pending" {
@@ -262,8 +281,11 @@ impl Sweep {
 
     /// Restarts the server with its earlier files, so that an exception cannot affect the next settings.
     async fn repair(&mut self) -> anyhow::Result<()> {
-        if self.fleet.servers[0].is_running() && self.fleet.servers[0].stop().is_err() {
-            print_line("the server did not shut down, and was killed");
+        // Some values keep a server from shutting down. It is then killed.
+        if self.fleet.servers[0].is_running()
+            && let Err(error) = self.fleet.servers[0].stop()
+        {
+            print_line(&format!("the server did not shut down: {error}"));
         }
         for (path, bytes) in &self.files {
             match bytes {

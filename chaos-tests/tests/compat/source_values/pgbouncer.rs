@@ -8,7 +8,7 @@ use unum_chaos_tests::harness::host::{is_root, skip_unless};
 
 const PROGRAM: &str = "/usr/sbin/pgbouncer";
 
-/// Reports a skip if it is.
+/// Whether PgBouncer is not installed. The test is then reported as skipped.
 pub(super) fn is_missing() -> bool {
     skip_unless(&[PROGRAM, "--version"])
 }

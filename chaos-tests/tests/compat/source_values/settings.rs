@@ -18,6 +18,11 @@ const CAVEATS: &str = "the value will be lost|the value is already in effect";
 /// The warnings for settings that concern files, addresses or TLS. Only a change of all settings may have them.
 const OUTWARD: &str = "connections use the earlier value|the next start is untested, because a test of";
 
+/// The condition that a result has no warning, or one that starts with a match of `warnings`.
+fn has_at_most(warnings: &str) -> String {
+    format!("(error IS NULL OR error REGEXP '^({warnings})')")
+}
+
 const MYSQL: &[Case] = &[
     ("long_query_time", "2", "2"),
     ("sql_mode", "no_zero_date,STRICT_TRANS_TABLES", "'NO_ZERO_DATE,STRICT_TRANS_TABLES'"),
@@ -372,17 +377,20 @@ impl Subject {
 
     /// Runs a statement and waits until all of its settings have this state and this text in their error.
     async fn changes(&mut self, statement: &str, state: &str, error: &str) -> anyhow::Result<()> {
+        let has_error = match error {
+            "" => has_at_most(CAVEATS),
+            _ => format!("IFNULL(error, '') LIKE '%{error}%'"),
+        };
+        self.ends_with(statement, &format!("state = '{state}' AND {has_error}")).await
+    }
+
+    /// Runs a statement and waits for its result. Each of its rows in `config_change_nodes` must meet `condition`.
+    async fn ends_with(&mut self, statement: &str, condition: &str) -> anyhow::Result<()> {
         self.monitor.client.query(statement).await?;
         self.last_change = self.monitor.text("SELECT MAX(change_id) FROM config_change_nodes").await;
         let others = format!(
-            "SELECT `key`, desired, state, error FROM config_change_nodes WHERE change_id = {} \
-             AND NOT (state = '{state}' AND {})",
+            "SELECT `key`, desired, state, error FROM config_change_nodes WHERE change_id = {} AND NOT ({condition})",
             self.last_change,
-            match error {
-                "" => format!("(error IS NULL OR error REGEXP '^({CAVEATS})')"),
-                OUTWARD => format!("(error IS NULL OR error REGEXP '^({CAVEATS}|{OUTWARD})')"),
-                _ => format!("IFNULL(error, '') LIKE '%{error}%'"),
-            }
         );
         let pending = format!(
             "SELECT `key` FROM config_change_nodes WHERE change_id = {} AND state = 'pending'",
@@ -392,7 +400,7 @@ impl Subject {
         let others = self.monitor.text(&others).await;
         self.monitor
             .failures
-            .extend((!others.is_empty()).then(|| format!("expected {state} {error:?}, but found: {others}")));
+            .extend((!others.is_empty()).then(|| format!("expected {condition}, but found: {others}")));
         Ok(())
     }
 
@@ -614,7 +622,8 @@ impl Subject {
         });
         let respelled: Vec<_> = respelled.collect();
         for assignments in [all, respelled] {
-            self.sets(&format!("{} ENFORCE", assignments.join(", ")), "applied", OUTWARD).await?;
+            let condition = format!("state = 'applied' AND {}", has_at_most(&format!("{CAVEATS}|{OUTWARD}")));
+            self.ends_with(&format!("SET CONFIG 'n' {} ENFORCE", assignments.join(", ")), &condition).await?;
             self.expect_no_drift(&self.last_change.clone()).await?;
         }
         self.monitor.finish()
