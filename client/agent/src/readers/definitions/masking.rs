@@ -15,7 +15,10 @@ static MYSQL_TOKENS: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(?s)'(?:[^'\\]|''|\\.)*'|`[^`]*`|\w+|.").expect("a valid pattern"));
 
 /// The words that end a clause. A secret's name in one clause says nothing about the constants of another.
-const CONNECTIVES: [&str; 5] = ["AND", "OR", "USING", "WHEN", "WHERE"];
+const CONNECTIVES: [&str; 4] = ["AND", "OR", "USING", "WHERE"];
+
+/// After these and the connectives, a parenthesis groups conditions. Any other one is part of a value.
+const BEFORE_CONDITIONS: [&str; 5] = ["", "(", "CHECK", "NOT", "WHEN"];
 
 /// Parts of the names of functions that take a key or a salt.
 const KEYED: [&str; 8] = ["crypt", "digest", "hash", "hmac", "md5", "sha1", "sha2", "sha5"];
@@ -40,7 +43,7 @@ pub(super) fn masked(kind: &str, name: &str, text: &str, dialect: Dialect) -> St
     let is_suspect = |token: &&str| match constant(token) {
         // It may be the name of the next argument, or a key of a JSON document.
         Some(constant) => {
-            let is_name = constant.chars().all(|c| c.is_alphanumeric() || c == '_' || c == '-');
+            let is_name = constant.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-' | '.'));
             is_name && (constant.eq_ignore_ascii_case("authorization") || names_secret(&constant.replace('-', "_")))
         }
         None => !token.starts_with("::") && names_secret(token),
@@ -50,10 +53,12 @@ pub(super) fn masked(kind: &str, name: &str, text: &str, dialect: Dialect) -> St
         tokens.iter().position(|token| matches!((kind, *token), ("trigger", "EXECUTE") | ("rule", "DO")));
     let has_suspect_arguments = arguments_from.is_some() && tokens.iter().any(is_suspect);
     let is_secret_column = matches!(kind, "column" | "type of") && names_secret(name);
+    // In a table of names and values, the value has a clause of its own.
+    let has_suspect_constant = tokens.iter().any(|token| constant(token).is_some() && is_suspect(token));
     let is_keyed = within_keyed_calls(&tokens);
     let (mut shown, mut at) = (String::with_capacity(text.len()), 0);
     for clause in clauses(kind, &tokens) {
-        let has_suspect = is_secret_column || clause.iter().any(is_suspect);
+        let has_suspect = is_secret_column || has_suspect_constant || clause.iter().any(is_suspect);
         for token in clause {
             let is_masked = constant(token).is_some_and(|constant| {
                 has_suspect
@@ -68,18 +73,29 @@ pub(super) fn masked(kind: &str, name: &str, text: &str, dialect: Dialect) -> St
     shown
 }
 
-/// Splits the tokens. The head of an index's statement and each of its keys are clauses too.
+/// Splits the tokens at the connectives that are not within a value, such as a call, a `CASE` or a subquery. The head of
+/// an index's statement and each of its keys are clauses too.
 fn clauses<'a>(kind: &str, tokens: &'a [&'a str]) -> impl Iterator<Item = &'a [&'a str]> {
-    let (mut depth, mut is_in_keys) = (0_usize, kind == "index");
+    let is_trigger = kind == "trigger";
+    let (mut is_in_keys, mut is_in_range, mut last) = (kind == "index", false, String::new());
+    // For each open parenthesis, bracket and `CASE`, whether it is part of a value.
+    let mut open: Vec<bool> = Vec::new();
     tokens.split_inclusive(move |token| {
-        match *token {
-            "(" | "[" => depth += 1,
-            ")" | "]" => depth = depth.saturating_sub(1),
+        let word = token.trim().to_uppercase();
+        match word.as_str() {
+            "" => return false,
+            "(" => open.push(!BEFORE_CONDITIONS.iter().chain(&CONNECTIVES).any(|before| *before == last)),
+            "[" | "CASE" => open.push(true),
+            ")" | "]" | "END" => open.truncate(open.len().saturating_sub(1)),
+            "SELECT" => open.iter_mut().rev().take(1).for_each(|is_value| *is_value = true),
+            "BETWEEN" => is_in_range = true,
             "WHERE" => is_in_keys = false,
             _ => {}
         }
-        CONNECTIVES.iter().any(|word| token.eq_ignore_ascii_case(word))
-            || (is_in_keys && depth == 1 && matches!(*token, "(" | ","))
+        let is_connective = (CONNECTIVES.contains(&word.as_str()) || (is_trigger && word == "WHEN"))
+            && !(word == "AND" && std::mem::take(&mut is_in_range));
+        last = word;
+        (is_connective && !open.contains(&true)) || (is_in_keys && open.len() == 1 && matches!(*token, "(" | ","))
     })
 }
 
@@ -111,11 +127,27 @@ mod tests {
             ("index", "CREATE INDEX by_token ON public.tokens USING btree (token, COALESCE(s, 'none'::text))"),
             ("index", "CREATE INDEX i ON public.h USING btree (id) WHERE status = 'pending'::inbound_webhook_status"),
             ("constraint", "CHECK (status = 'open'::text AND (password <> ALL (ARRAY['HUSH'::text, 'HUSH'::text])))"),
+            ("constraint", "CHECK (CASE password WHEN 'HUSH'::text THEN false ELSE true END OR s = 'new'::text)"),
+            ("constraint", "CHECK (password <> CASE WHEN a AND b THEN 'HUSH'::text ELSE NULL::text END)"),
+            ("constraint", "CHECK (`password` not between 'HUSH' and 'HUSH' and `s` = 'new')"),
+            ("constraint", "CHECK (`password` <> if(`a` and `b`,'HUSH','HUSH'))"),
+            ("policy", "FOR ALL USING (password = (( SELECT 'HUSH'::text FROM t WHERE t.s = 'HUSH'::text)))"),
+            ("policy", "FOR ALL USING ((( SELECT 'HUSH'::text FROM t WHERE t.n = 1)) = password)"),
             ("column", "text GENERATED ALWAYS AS (md5(email || 'HUSH'::text)) STORED"),
         ] {
             let is_header = text.contains("'POST'");
             let secret = if is_header { r#"{"Authorization":"Bearer abcdefghijklmnop"}"# } else { "abc" };
             assert_eq!(masked(kind, "n", &text.replace("HUSH", secret), Dialect::Postgres), text.replace("HUSH", MASK));
+        }
+    }
+
+    #[test]
+    fn constant_that_names_a_secret_masks_its_whole_line() {
+        for text in [
+            "FOR ALL USING (current_setting('app.api_key'::text) = 'hush'::text)",
+            "CHECK (name <> 'password'::text OR value = 'hush'::text)",
+        ] {
+            assert!(!masked("policy", "n", text, Dialect::Postgres).contains("hush"), "{text}");
         }
     }
 }
