@@ -22,6 +22,9 @@ pub const MATERIALIZED_VIEW: &str = "storage: MATERIALIZED VIEW";
 /// The object of `details` that lists a MySQL table's columns.
 pub const COLUMN_ORDER: &str = "column order";
 
+/// The only object of `details` that are too long to publish. Its text is their hash.
+pub const HASHED_DETAILS: &str = "details";
+
 /// Marks the objects that agents word differently from 0.5.0 on.
 const REWORDED: [&str; 5] = [MASK, OMITTED, " WITHOUT OVERLAPS", " WITH PARSER ", "]::"];
 

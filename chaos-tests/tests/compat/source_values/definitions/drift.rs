@@ -1,6 +1,7 @@
 //! Differences that change what a table stores, or which writes fail.
 
 use anyhow::Result;
+use unum_chaos_tests::harness::cluster::until;
 use unum_chaos_tests::harness::databases::Kind;
 
 use super::Server;
@@ -9,7 +10,7 @@ use crate::source_values::{Monitor, node};
 const DRIFT: &str = "SELECT node_id, table_name, object, reason FROM inspection.schema_drift ORDER BY 2, 3";
 
 /// A script for both servers, one for the second, and the drift that it causes.
-const POSTGRES: [[&str; 3]; 12] = [
+const POSTGRES: [[&str; 3]; 13] = [
     [
         "CREATE TABLE a (n int) PARTITION BY LIST (n); CREATE TABLE a1 PARTITION OF a FOR VALUES IN (1)",
         "DROP TABLE a1",
@@ -44,6 +45,11 @@ const POSTGRES: [[&str; 3]; 12] = [
         "DROP INDEX l_s",
         "l index l_s missing",
     ],
+    [
+        "CREATE TABLE m (n int); CREATE POLICY p ON m USING (n IN (SELECT n FROM b))",
+        "DROP POLICY p ON m",
+        "m policy p missing",
+    ],
 ];
 
 fn labelled(id: &str, server: &Server) -> String {
@@ -68,11 +74,12 @@ async fn subscriber_is_compared_with_its_publisher() -> Result<()> {
     monitor.expect("SELECT LEFT(expected, 9) FROM inspection.schema_drift WHERE table_name = 'l'", "-- CREATE").await;
     assert_eq!(monitor.client.query(DRIFT).await?.warnings, [""; 0]);
 
-    // An agent that starts while a table is locked cannot read it.
+    // An agent that starts while a table is locked cannot read it, its child, or a policy that uses it.
+    subscriber.run("CREATE POLICY p ON m USING (n IN (SELECT n FROM b))")?;
     let _holder = subscriber.database.begin_in("app", "BEGIN; LOCK b; SELECT pg_sleep(600)")?;
     subscriber.wait_for("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'").await?;
     monitor.restart(&[labelled("a", &publisher), labelled("b", &subscriber)].concat())?;
-    monitor.expect("SELECT COUNT(*) FROM cluster_table_definitions WHERE is_unverified", "2").await;
+    monitor.expect("SELECT COUNT(*) FROM cluster_table_definitions WHERE is_unverified", "3").await;
     let warnings = monitor.client.query(DRIFT).await?.warnings;
     assert!(warnings.iter().any(|warning| warning.contains("node db/b are unread")), "{warnings:?}");
     monitor.finish()
@@ -98,5 +105,14 @@ async fn replica_differs_in_column_order_table_options_and_a_whole_database() ->
     let drift = "b a column order different\nb b default collation different\nb c row format different\n\
                  b d column x missing\nb e table missing";
     monitor.expect(DRIFT, drift).await;
+
+    replica.database.query("DROP DATABASE app")?;
+    monitor.restart(&[labelled("a", &primary), labelled("b", &replica)].concat())?;
+    monitor.expect("SELECT COUNT(*) FROM cluster_table_definitions WHERE node_id = 'b'", "0").await;
+    let is_warned = async || {
+        let warnings = monitor.client.query(DRIFT).await.ok()?.warnings;
+        warnings.iter().any(|warning| warning.contains("node db/b are missing")).then_some(())
+    };
+    until("the replica without tables has a warning", is_warned).await?;
     monitor.finish()
 }

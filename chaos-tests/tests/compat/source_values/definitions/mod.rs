@@ -164,6 +164,9 @@ impl Reader {
 
 async fn follow_changes(kind: Kind) -> Result<()> {
     let Some(server) = Server::start(kind, &[]).await? else { return Ok(()) };
+    if kind != Kind::Postgres {
+        server.run("SET GLOBAL sql_quote_show_create = 0")?;
+    }
     server.create_tables().await?;
     let (reader, dumped) = (server.reader()?, server.dump(Some("c11"))?);
     let before = reader.read().await?;

@@ -52,6 +52,8 @@ pub(super) async fn configure(conn: &mut Conn, flavor: Flavor, version: u32, lim
             "time_zone = @@GLOBAL.time_zone",
             // Lifts `max_join_size`.
             "sql_big_selects = 1",
+            // Table definitions are read from `SHOW CREATE TABLE` in part.
+            "sql_quote_show_create = 1",
             // `SET CONFIG` finds the missing privilege in the error message.
             "lc_messages = 'en_US'",
         ]);

@@ -24,7 +24,8 @@ const OUTPUT_SETTINGS: &str = "SELECT pg_catalog.set_config(name, value, true) F
     ('bytea_output', 'hex'), ('standard_conforming_strings', 'on')) settings (name, value)";
 
 /// Lists tables without locking them. DDL gives catalog rows a new `xmin`. A table has no signature while an exclusive
-/// lock on it is held or awaited, because printing its definition would queue behind that lock.
+/// lock is held or awaited on it, or on a table that its policies or rules use. Printing its definition would queue
+/// behind that lock.
 fn listing_sql(most: usize) -> String {
     let versions = [
         "pg_attribute x WHERE attrelid = c.oid AND attnum > 0",
@@ -39,9 +40,14 @@ fn listing_sql(most: usize) -> String {
     .map(|rows| format!("ARRAY(SELECT x.xmin FROM {rows})"))
     .join(", ");
     format!(
-        "SELECT c.oid, nspname, relname, CASE WHEN c.oid NOT IN (SELECT relation FROM pg_locks \
-            WHERE locktype = 'relation' AND mode = 'AccessExclusiveLock' \
-            AND database = (SELECT oid FROM pg_database WHERE datname = current_database())) \
+        "WITH locked AS (SELECT relation FROM pg_locks WHERE locktype = 'relation' AND mode = 'AccessExclusiveLock' \
+            AND database = (SELECT oid FROM pg_database WHERE datname = current_database())), \
+         users AS (SELECT classid, objid FROM pg_depend JOIN locked ON refobjid = relation \
+            WHERE refclassid = 'pg_class'::regclass) \
+         SELECT c.oid, nspname, relname, CASE WHEN c.oid NOT IN (SELECT relation FROM locked \
+            UNION ALL SELECT polrelid FROM users JOIN pg_policy ON (classid, objid) = ('pg_policy'::regclass, oid) \
+            UNION ALL SELECT ev_class FROM users JOIN pg_rewrite ON (classid, objid) = ('pg_rewrite'::regclass, oid) \
+                WHERE rulename <> '_RETURN') \
          THEN hashtextextended(concat_ws(' ', c.oid, c.version, {versions}), 0) END AS signature \
          FROM (SELECT r.oid, r.xmin AS version, nspname, relname FROM pg_class r JOIN pg_namespace n ON n.oid = relnamespace \
             WHERE relkind IN ('r', 'p', 'm') AND NOT relispartition AND relpersistence <> 't' \
@@ -142,16 +148,24 @@ fn normalized(text: &str) -> String {
     const QUOTED: &str = r#"'(?:[^']|'')*'|"[^"]*""#;
     static ITEM: LazyLock<String> = LazyLock::new(|| format!(r#"(?:{QUOTED}|\([^()]*\)|[^\[\](),'"])+"#));
     static ITEMS: LazyLock<Regex> = LazyLock::new(|| Regex::new(&ITEM).expect("a valid pattern"));
+    const TYPE: &str = r#"(?:"[^"]*"|[a-z_0-9. ]|\([0-9,]*\))+?"#;
     static LISTS: LazyLock<Regex> = LazyLock::new(|| {
-        let of_type = r#"(?:"[^"]*"|[a-z_0-9. ]|\([0-9,]*\))+?"#;
-        Regex::new(&format!(r"ARRAY\[({0}(?:,{0})*)\](::{of_type})\[\]|{QUOTED}", *ITEM)).expect("a valid pattern")
+        Regex::new(&format!(r"ARRAY\[({0}(?:,{0})*)\](::{TYPE})\[\]|{QUOTED}", *ITEM)).expect("a valid pattern")
+    });
+    // A constant, a name or a call. A cast binds more tightly than the operator of any other item.
+    static OPERAND: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(&format!(r"^(?:{QUOTED}|\([^()]*\)|[\w.$])+(?:::{TYPE})*$")).expect("a valid pattern")
     });
     let moved = LISTS.replace_all(text, |found: &Captures<'_>| {
         let Some((items, cast)) = found.get(1).zip(found.get(2).map(|cast| cast.as_str())) else {
             return found[0].to_owned();
         };
-        let with_cast = |item: &Captures<'_>| format!("{}{cast}", item[0].strip_suffix(cast).unwrap_or(&item[0]));
-        format!("ARRAY[{}]", ITEMS.replace_all(items.as_str(), with_cast))
+        let with_cast = |item: &str| match OPERAND.is_match(item) {
+            true => format!("{}{cast}", item.strip_suffix(cast).unwrap_or(item)),
+            false => format!("({item}){cast}"),
+        };
+        let items: Vec<_> = ITEMS.find_iter(items.as_str()).map(|item| with_cast(item.as_str().trim())).collect();
+        format!("ARRAY[{}]", items.join(", "))
     });
     moved.into_owned()
 }
@@ -229,6 +243,12 @@ mod tests {
         let created = "s::text = ANY (ARRAY['a'::character varying, 'b'', ]'::character varying]::text[])";
         let restored = "s::text = ANY (ARRAY['a'::character varying::text, 'b'', ]'::character varying::text])";
         assert_eq!([normalized(created), normalized(restored)], [restored, restored]);
+    }
+
+    #[test]
+    fn cast_applies_to_the_result_of_an_operator() {
+        let created = "n = ANY (ARRAY[a / b, c, abs(a)]::numeric[])";
+        assert_eq!(normalized(created), "n = ANY (ARRAY[(a / b)::numeric, c::numeric, abs(a)::numeric])");
     }
 
     #[test]

@@ -38,7 +38,8 @@ impl Definition {
         let short_hash = |text: &str| hash(text)[..FINGERPRINT_CHARS].to_owned();
         let text = whole[..whole.floor_char_boundary(BYTES_MAX)].to_owned();
         let fits = details.is_empty() || text.len() + details.len() <= BYTES_MAX;
-        let details = if fits { details } else { definition::line("details", "", &short_hash(&details)) };
+        let details =
+            if fits { details } else { definition::line(definition::HASHED_DETAILS, "", &short_hash(&details)) };
         Self { is_cut: text.len() < whole.len(), text, details, fingerprint: short_hash(&whole), seen_at_us }
     }
 }

@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use unum_proto::model::NodeKey;
-use unum_proto::schemas::definition::{COLUMN_ORDER, is_verbatim, may_be_reworded, objects};
+use unum_proto::schemas::definition::{COLUMN_ORDER, HASHED_DETAILS, is_verbatim, may_be_reworded, objects};
 
 use super::groups::Server;
+
+/// Stands for a server's details while another's are hashed.
+const UNHASHED_DETAILS: &str = "details: listed in table_definitions";
 
 #[derive(Clone, Copy)]
 pub(super) struct Definition<'a> {
@@ -36,8 +39,12 @@ impl Drift<'_> {
 
 /// Compares the servers' definitions of one table, and the details of those that have any.
 pub(super) fn of_table<'a>(servers: Vec<(Server<'a>, Definition<'a>)>) -> impl Iterator<Item = Drift<'a>> + Send + 'a {
+    let is_hashed = |details: &str| details.strip_prefix(HASHED_DETAILS).is_some_and(|rest| rest.starts_with(':'));
+    // A hash cannot be compared with lines.
+    let has_hash = servers.iter().any(|(_, own)| own.details.is_some_and(is_hashed));
     let as_definition = |(server, own): &(Server<'a>, Definition<'a>)| {
-        Some((*server, Definition { fingerprint: own.details?, lines: own.details, ..*own }))
+        let details = if has_hash && !is_hashed(own.details?) { UNHASHED_DETAILS } else { own.details? };
+        Some((*server, Definition { fingerprint: details, lines: Some(details), ..*own }))
     };
     let mut detailed: Vec<_> = servers.iter().filter_map(as_definition).collect();
     // Without the reference, the others would be compared with each other.

@@ -1,6 +1,6 @@
 //! Finds the servers that should have the same tables.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use unum_catalog::{Node, NodeStatus, State, StoredRow, Table};
 use unum_proto::model::{NodeKey, TableName, ValueRef};
@@ -15,9 +15,10 @@ const LABEL: &str = "schema_group";
 pub(super) struct Server<'a> {
     pub key: &'a NodeKey,
     pub rank: Rank,
-    /// Whether it replicates from another server of its group.
-    pub has_upstream: bool,
 }
+
+/// The servers that should have the same tables, each with the servers that it replicates from.
+pub(super) type Group<'a> = Vec<(Server<'a>, Vec<&'a NodeKey>)>;
 
 /// The servers of the highest rank in a group are its reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,12 +59,7 @@ impl<'a> Member<'a> {
         let id = text(topology, first, "server_id").or(group.filter(|_| is_primary));
         let address = Address { id, host: Some(node.description.ip.as_str()), port: port(first, "port") };
         let rank = if is_primary { Rank::Primary } else { Rank::Replica };
-        let mut member = Self {
-            server: Server { key, rank, has_upstream: false },
-            address,
-            has_replicas: false,
-            upstreams: Vec::new(),
-        };
+        let mut member = Self { server: Server { key, rank }, address, has_replicas: false, upstreams: Vec::new() };
         for row in topology.node_rows(key) {
             match text(topology, row, "direction") {
                 Some("upstream") => member.upstreams.push(Address {
@@ -120,8 +116,9 @@ impl<'a> Sets<'a> {
     }
 }
 
-/// Groups the nodes of `engines`. A group has one engine, and at least two servers.
-pub(super) fn of<'a>(state: &'a State, engines: &BTreeMap<&'a NodeKey, &'a str>) -> Vec<Vec<Server<'a>>> {
+/// Groups the nodes of `engines`. A group has one engine, and at least two servers. A node without tables names no
+/// engine, and is taken to have that of its upstream.
+pub(super) fn of<'a>(state: &'a State, engines: &BTreeMap<&'a NodeKey, Option<&'a str>>) -> Vec<Group<'a>> {
     let mut members: BTreeMap<&'a NodeKey, Member<'a>> = BTreeMap::new();
     // The reader's privilege on the topology is not checked, so that the drift is the same for every reader.
     if let Some(topology) = TOPOLOGY.name.parse::<TableName>().ok().and_then(|name| state.tables.get(&name)) {
@@ -136,11 +133,11 @@ pub(super) fn of<'a>(state: &'a State, engines: &BTreeMap<&'a NodeKey, &'a str>)
             by_id.entry(id).or_default().push(member);
         }
     }
-    let (mut sets, mut replicas) = (Sets::default(), BTreeSet::new());
+    let (mut sets, mut upstreams) = (Sets::default(), BTreeMap::<&NodeKey, Vec<&'a NodeKey>>::new());
     for member in members.values() {
         for source in member.upstreams.iter().filter_map(|link| upstream(*link, by_id.get(link.id?)?)) {
             sets.join(member.server.key, source);
-            replicas.insert(member.server.key);
+            upstreams.entry(member.server.key).or_default().push(source);
         }
     }
     let mut first_by_label: BTreeMap<&str, &'a NodeKey> = BTreeMap::new();
@@ -151,14 +148,17 @@ pub(super) fn of<'a>(state: &'a State, engines: &BTreeMap<&'a NodeKey, &'a str>)
             sets.join(key, first);
         }
     }
-    let mut groups: BTreeMap<(&NodeKey, &str), Vec<Server<'a>>> = BTreeMap::new();
+    let mut groups: BTreeMap<(&NodeKey, &str), Group<'a>> = BTreeMap::new();
     for (&key, &engine) in engines {
+        let upstreams = upstreams.remove(key).unwrap_or_default();
+        let Some(engine) = engine.or_else(|| upstreams.iter().find_map(|source| *engines.get(source)?)) else {
+            continue;
+        };
         let rank = match members.get(key).map_or(Rank::Replica, |member| member.server.rank) {
             Rank::Primary if is_subscriber(state, key) => Rank::Subscriber,
             rank => rank,
         };
-        let server = Server { key, rank, has_upstream: replicas.contains(key) };
-        groups.entry((sets.root(key), engine)).or_default().push(server);
+        groups.entry((sets.root(key), engine)).or_default().push((Server { key, rank }, upstreams));
     }
     groups.into_values().filter(|group| group.len() > 1).collect()
 }

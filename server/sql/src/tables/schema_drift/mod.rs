@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::{NodeStatus, StoredRow, Table};
 use unum_history::{Refused, Reservation};
-use unum_proto::model::{Diagnostic, DiagnosticCode, Row, TableName, ValueRef};
+use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey, Row, TableName, ValueRef};
 use unum_proto::schemas::current::TABLE_DEFINITIONS;
 use unum_proto::schemas::definition::MATERIALIZED_VIEW;
 use unum_proto::typed_rows;
 
 use self::comparison::{Definition, Drift};
-use self::groups::Server;
+use self::groups::{Group, Server};
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 use crate::syntax::names::INSPECTION;
 
@@ -51,19 +51,19 @@ pub(super) fn rows<'a>(
 ) -> Result<RowIter<'a>, Refused> {
     let Some((table, groups)) = grouped(view) else { return Ok(Box::new(std::iter::empty())) };
     let sizes =
-        groups.iter().map(|group| group.iter().map(|server| table.node_rows(server.key).count()).sum::<usize>());
+        groups.iter().map(|group| group.iter().map(|(server, _)| table.node_rows(server.key).count()).sum::<usize>());
     memory.resize(sizes.max().unwrap_or(0) * ROW_BYTES)?;
     Ok(Box::new(groups.into_iter().flat_map(move |group| of_group(table, group))))
 }
 
 /// `table_definitions`, and the servers to compare.
-fn grouped(view: &ReadContext) -> Option<(&Table, Vec<Vec<Server<'_>>>)> {
+fn grouped(view: &ReadContext) -> Option<(&Table, Vec<Group<'_>>)> {
     let table = view.table(&TABLE_DEFINITIONS.name.parse::<TableName>().ok()?)?;
     let current =
         view.state.nodes_of(table).filter(|node| node.status_of(Some(TABLE_DEFINITIONS.name)) == NodeStatus::Up);
-    let engines = current.filter_map(|node| {
+    let engines = current.map(|node| {
         let key = &node.description.key;
-        Some((key, text(table, table.node_rows(key).next()?, "engine")?))
+        (key, table.node_rows(key).next().and_then(|row| text(table, row, "engine")))
     });
     Some((table, groups::of(&view.state, &engines.collect())))
 }
@@ -73,11 +73,13 @@ pub(super) fn warning(view: &ReadContext, tables: &[(&str, &str)]) -> Option<Dia
     let (table, groups) = tables.contains(&(TABLE.schema, TABLE.name)).then(|| grouped(view))??;
     let is_skipped =
         |row: &StoredRow<'_>| is_true(table, *row, "is_unverified") || !is_true(table, *row, "is_schema_complete");
-    let mut partial = groups.iter().flatten().filter(|server| table.node_rows(server.key).any(|row| is_skipped(&row)));
-    let (first, others) = (partial.next()?.key, partial.count());
+    let is_empty = |key: &NodeKey| table.node_rows(key).next().is_none();
+    let keys = groups.iter().flatten().map(|(server, _)| server.key);
+    let mut partial = keys.filter(|key| is_empty(key) || table.node_rows(key).any(|row| is_skipped(&row)));
+    let (first, others) = (partial.next()?, partial.count());
     let more = if others > 0 { format!(" and {others} more") } else { String::new() };
-    let message =
-        format!("some tables of node {first}{more} are unread, locked or beyond rows_max, and were not compared");
+    let why = if is_empty(first) { "missing or hidden from its agent" } else { "unread, locked or beyond rows_max" };
+    let message = format!("some tables of node {first}{more} are {why}, and were not compared");
     let diagnostic = Diagnostic::new(DiagnosticCode::DataMissing, message).with_hint("see cluster_source_problems");
     Some(diagnostic.with_node(first).with_table(TABLE_DEFINITIONS.name))
 }
@@ -101,17 +103,18 @@ struct Published<'a> {
     tables: BTreeMap<(&'a str, &'a str), Option<Definition<'a>>>,
     /// The schemas in which a table without a row does not exist.
     complete: BTreeSet<&'a str>,
-    /// Whether that holds for all schemas, and the server is expected to have those of its upstream.
-    mirrors_all: bool,
     /// Whether its agent is too old to list materialized views.
     omits_views: bool,
 }
 
 impl<'a> Published<'a> {
-    fn of(table: &'a Table, server: Server<'a>) -> Self {
+    fn of(table: &'a Table, server: Server<'a>, upstreams: &[&'a NodeKey]) -> Self {
         let (mut tables, mut complete) = (BTreeMap::new(), BTreeSet::new());
-        let mirrors_all =
-            server.has_upstream && table.node_rows(server.key).all(|row| is_true(table, row, "is_server_complete"));
+        // An agent that sees all schemas would show those that its server should have replicated.
+        if table.node_rows(server.key).next().is_some_and(|row| is_true(table, row, "is_server_complete")) {
+            let replicated = upstreams.iter().flat_map(|source| table.node_rows(source));
+            complete.extend(replicated.filter_map(|row| text(table, row, "schema_name")));
+        }
         let omits_views = table.node_rows(server.key).all(|row| text(table, row, "details").is_none());
         for stored in table.node_rows(server.key) {
             let [schema, name, fingerprint, lines, details] =
@@ -126,12 +129,13 @@ impl<'a> Published<'a> {
                 complete.insert(schema);
             }
         }
-        Self { server, tables, complete, mirrors_all, omits_views }
+        Self { server, tables, complete, omits_views }
     }
 }
 
-fn of_group<'a>(table: &'a Table, group: Vec<Server<'a>>) -> impl Iterator<Item = Row> + Send + 'a {
-    let servers: Vec<Published<'a>> = group.into_iter().map(|server| Published::of(table, server)).collect();
+fn of_group<'a>(table: &'a Table, group: Group<'a>) -> impl Iterator<Item = Row> + Send + 'a {
+    let servers: Vec<Published<'a>> =
+        group.iter().map(|(server, upstreams)| Published::of(table, *server, upstreams)).collect();
     let names: BTreeSet<(&'a str, &'a str)> = servers.iter().flat_map(|own| own.tables.keys().copied()).collect();
     names.into_iter().flat_map(move |(schema, name)| {
         let (mut existence, mut definitions) = (Vec::new(), Vec::new());
@@ -142,8 +146,7 @@ fn of_group<'a>(table: &'a Table, group: Vec<Server<'a>>) -> impl Iterator<Item 
             None => false,
         };
         for own in &servers {
-            let is_known = (own.mirrors_all || own.complete.contains(schema))
-                && !(own.omits_views && servers.iter().any(may_be_view));
+            let is_known = own.complete.contains(schema) && !(own.omits_views && servers.iter().any(may_be_view));
             let found = own.tables.get(&(schema, name)).copied();
             if found.is_some() || is_known {
                 existence.push((own.server, found.map(|_| "exists")));
