@@ -1,9 +1,12 @@
 //! A collector's text means what it does in the database's own client, and its runs are no part of the workload.
 
+use std::path::Path;
+
 use anyhow::Result;
+use unum_chaos_tests::harness::cluster::run;
 use unum_chaos_tests::harness::databases::Kind;
 
-use super::{OPT_IN, entry, server};
+use super::{OPT_IN, create, entry, server};
 use crate::source_values::Monitor;
 
 async fn check(kind: Kind) -> Result<()> {
@@ -52,6 +55,34 @@ async fn check(kind: Kind) -> Result<()> {
     monitor.expect(&failures.replace("SUM(number)", &format!("SUM(number) - {failures_before} = 1")), "1").await;
     let own = "SELECT MIN(is_monitoring) FROM cluster_statements_summary WHERE digest_text LIKE '%AS%age%beat%'";
     monitor.expect(own, "1").await;
+    if !is_postgres {
+        // The server has one digest for the collector and for an application with the same statement.
+        database.query(&format!("SELECT {age} AS age, beat FROM shop.t;").repeat(5))?;
+        monitor.expect(own, "0").await;
+    }
+    monitor.finish()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn times_follow_daylight_saving_time_beyond_2037_and_warn_of_a_repeated_hour() -> Result<()> {
+    let Some(database) = server(Kind::Mariadb, &[]).await? else { return Ok(()) };
+    let zone = run(Path::new("mariadb-tzinfo-to-sql"), &["/usr/share/zoneinfo/Europe/Berlin", "Berlin"], "")?;
+    database.query(&format!("USE mysql; {} SET GLOBAL time_zone = 'Berlin'", zone.stdout))?;
+    let mut monitor = Monitor::start(&entry("n", Kind::Mariadb, &database, OPT_IN)).await?;
+    monitor.expect("SELECT capabilities FROM cluster_sources", "collectors").await;
+    for (local, utc, is_ambiguous) in [
+        ("2026-10-25 01:59", "2026-10-24 23:59", false),
+        ("2026-10-25 02:30", "2026-10-25 00:30", true),
+        ("2026-10-25 03:00", "2026-10-25 02:00", false),
+        ("2040-01-01 12:00", "2040-01-01 11:00", false),
+        ("2040-07-01 12:00", "2040-07-01 10:00", false),
+        ("9999-12-31 23:59", "9999-12-31 23:59", false),
+    ] {
+        let outcome = monitor.text(&create("", &format!("SELECT TIMESTAMP '{local}:00' AS t"))).await;
+        assert_eq!(outcome.contains("an hour off"), is_ambiguous, "{local}: {outcome}");
+        assert_eq!(monitor.text("SELECT DATE_FORMAT(t, '%Y-%m-%d %H:%i') FROM cluster_c").await, utc);
+    }
     monitor.finish()
 }
 

@@ -1,6 +1,7 @@
 //! Runs a collector on MySQL or MariaDB.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use mysql_async::consts::{ColumnFlags, ColumnType};
@@ -32,6 +33,17 @@ const BINARY_CHARSET: u16 = 63;
 /// A zone's offset changes only at a quarter of an hour.
 const ZONE_STEP_S: i64 = 900;
 const ZONE_STEPS_PER_QUERY: usize = 32;
+
+/// The server converts only the times of 1970 to 2037. The calendar repeats every 28 years, so other years borrow the
+/// rules of 2010 to 2037.
+const CONVERTIBLE_S: Range<i64> = 86_400..2_145_916_800;
+const CALENDAR_CYCLE_S: i64 = 10_227 * 86_400;
+
+/// From 1900 to 9998. A date beyond stands for "never" or "always", and is left as it is.
+const REAL_TIMES_S: Range<i64> = -2_208_988_800..253_370_764_800;
+
+const AMBIGUOUS_TIME: &str = "a time is in the hour that the server's zone repeats, so it may be an hour off; \
+    select UNIX_TIMESTAMP() of a TIMESTAMP column instead";
 
 /// The largest packet that the driver buffers. Numbers take more space as text than in a stored row.
 const PACKET_BYTES_MAX: usize = 2 * ROW_BYTES_MAX;
@@ -181,20 +193,35 @@ async fn query(
 /// Converts the times from the session's zone to UTC. Only the server knows that zone's rules.
 async fn convert_times(conn: &mut Conn, answer: &mut Answer) -> Result<(), Error> {
     let step_of = |us: i64| us.div_euclid(ZONE_STEP_S * 1_000_000);
-    let steps = Vec::from_iter(answer.times().map(|us| step_of(*us)).collect::<BTreeSet<_>>());
+    let real = answer.times().filter(|us| REAL_TIMES_S.contains(&us.div_euclid(1_000_000)));
+    let steps = Vec::from_iter(real.map(|us| step_of(*us)).collect::<BTreeSet<_>>());
     let mut offsets_s = BTreeMap::new();
     for batch in steps.chunks(ZONE_STEPS_PER_QUERY) {
         // Each number of items would be another digest in the server's statistics.
-        let items = batch.iter().cycle().take(ZONE_STEPS_PER_QUERY).map(|step| {
-            let local = format!("TIMESTAMP '1970-01-01 00:00:00' + INTERVAL {} SECOND", step * ZONE_STEP_S);
-            format!("TIMESTAMPDIFF(SECOND, {local}, CONVERT_TZ({local}, @@time_zone, '+00:00'))")
-        });
+        let items = batch.iter().cycle().take(ZONE_STEPS_PER_QUERY).map(|step| zone_items(step * ZONE_STEP_S));
         let row: Option<Row> = conn.query_first(format!("SELECT {}", items.collect::<Vec<_>>().join(", "))).await?;
-        let offset = |at: usize| row.as_ref().and_then(|row| row.get_opt::<i64, _>(at)?.ok());
-        offsets_s.extend(batch.iter().enumerate().filter_map(|(at, step)| Some((*step, offset(at)?))));
+        let item = |at: usize| row.as_ref().and_then(|row| row.get_opt::<i64, _>(at)?.ok());
+        offsets_s.extend(batch.iter().enumerate().filter_map(|(at, step)| Some((*step, item(2 * at)?))));
+        if (0..batch.len()).any(|at| item(2 * at + 1) == Some(1)) {
+            answer.loss.get_or_insert_with(|| AMBIGUOUS_TIME.to_owned());
+        }
     }
     answer.times().for_each(|us| *us += offsets_s.get(&step_of(*us)).map_or(0, |seconds| seconds * 1_000_000));
     Ok(())
+}
+
+/// Selects the seconds from a local time to UTC, and whether that local time occurs twice.
+fn zone_items(local_s: i64) -> String {
+    let end_s = CONVERTIBLE_S.end;
+    let local_s = match CONVERTIBLE_S.contains(&local_s) {
+        true => local_s,
+        false => end_s - CALENDAR_CYCLE_S + (local_s - end_s).rem_euclid(CALENDAR_CYCLE_S),
+    };
+    let local = format!("TIMESTAMP '1970-01-01 00:00:00' + INTERVAL {local_s} SECOND");
+    let utc = format!("CONVERT_TZ({local}, @@time_zone, '+00:00')");
+    let [before, after] =
+        ["-", "+"].map(|sign| format!("CONVERT_TZ({utc} {sign} INTERVAL 1 HOUR, '+00:00', @@time_zone)"));
+    format!("TIMESTAMPDIFF(SECOND, {local}, {utc}), {local} IN ({before}, {after})")
 }
 
 fn is_too_large(error: &Error) -> bool {

@@ -32,7 +32,7 @@ const BY_CODE: &str = "SELECT STRAIGHT_JOIN e.USER AS user, e.ERROR_NUMBER AS co
     JOIN performance_schema.events_errors_summary_by_user_by_error e ON e.USER = u.USER AND e.ERROR_NUMBER = g.ERROR_NUMBER \
     WHERE g.SUM_ERROR_RAISED > 0 AND e.SUM_ERROR_RAISED > 0 LIMIT 10000";
 
-const BY_STATEMENT: &str = "SELECT SCHEMA_NAME, DIGEST, DIGEST_TEXT, SUM_ERRORS AS count \
+const BY_STATEMENT: &str = "SELECT SCHEMA_NAME, DIGEST, DIGEST_TEXT, SUM_ERRORS AS count, COUNT_STAR AS exec_count \
     FROM performance_schema.events_statements_summary_by_digest WHERE SUM_ERRORS > 0 LIMIT 10000";
 
 const RECENT: &str = "SELECT THREAD_ID, h.EVENT_ID, h.MYSQL_ERRNO AS code, h.CURRENT_SCHEMA AS schema_name, \
@@ -157,7 +157,7 @@ async fn observe(
     let mut recent = parts.optional("the latest failed statements", RECENT).await?;
     let is_collector = |row: &Named| match text_ref(row, "user") {
         Some(user) => Some(user) == context.options().collector_user(),
-        None => text_ref(row, "digest_text").is_some_and(|text| context.is_collector(text)),
+        None => context.is_collector(row),
     };
     counters.retain(|row| !is_collector(row));
     recent.retain(|row| !is_collector(row));

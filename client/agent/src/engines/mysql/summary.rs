@@ -133,9 +133,7 @@ impl Summary {
             let found = rows(parts.conn, &sql).await?;
             details.extend(self.texts.complete(found));
         }
-        mark_collectors(&mut details, |row| {
-            text_ref(row, "digest_text").is_some_and(|text| context.is_collector(text))
-        });
+        mark_collectors(&mut details, |row| context.is_collector(row));
         self.texts.evict(&poll, 2 * spec.rows_max);
         let table;
         (table, self.statements) = poll.finish(details, Dialect::MySql, spec.redact);

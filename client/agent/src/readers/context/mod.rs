@@ -17,6 +17,7 @@ use super::evidence::{Event, Evidence, LogEntry, Plan};
 use super::identity::Servers;
 use super::logs::{LogFormat, Logging, Record};
 use super::redact::Catalog;
+use super::rows::{Named, text_ref};
 use crate::parsers::Columns;
 use crate::source::{Missing, Reading, SourceSpec, TableSelection};
 
@@ -265,14 +266,17 @@ impl Context {
         run_blocking(&self.0.reading_files, read).await
     }
 
-    /// Precedes the runs of these collectors.
-    pub(crate) fn expect_collectors(&self, collectors: &[unum_proto::wire::Collector]) {
-        self.state().collector_queries.add(collectors, self.0.logging.dialect);
+    /// Precedes each run of a collector.
+    pub(crate) fn expect_collector(&self, collector: &unum_proto::wire::Collector) {
+        self.state().collector_queries.count_run(collector, self.0.logging.dialect);
     }
 
-    /// Whether a statement in the server's statistics is a collector's query.
-    pub(crate) fn is_collector(&self, digest_text: &str) -> bool {
-        self.state().collector_queries.contains(digest_text, self.0.logging.dialect)
+    /// Whether only collectors run a statement. The row has its `schema_name`, `digest_text` and `exec_count`.
+    pub(crate) fn is_collector(&self, row: &Named) -> bool {
+        let Some(text) = text_ref(row, "digest_text") else { return false };
+        let database = text_ref(row, "schema_name").unwrap_or_default();
+        let executions = text_ref(row, "exec_count").and_then(|count| count.parse().ok()).unwrap_or(0);
+        self.state().collector_queries.is_own(database, text, executions, self.0.logging.dialect)
     }
 
     /// Records how many objects a table that takes several polls has never read.

@@ -69,7 +69,6 @@ impl Runner {
     }
 
     async fn adopt(&mut self, set: CollectorSet) {
-        self.context.expect_collectors(&set.collectors);
         let withdrawn = self.schedule.update(set.collectors);
         if set.reports_runs {
             self.push(FeedUpdate { withdrawn, ..FeedUpdate::default() }, None).await;
@@ -81,6 +80,7 @@ impl Runner {
         let (began, stop, mut newest) = (Instant::now(), CancellationToken::new(), None);
         let (spec, account, own, stopped) = (self.spec.clone(), self.account.clone(), collector.clone(), stop.clone());
         let engine = self.engine;
+        self.context.expect_collector(&collector);
         // A separate task contains a driver's panic, and still cancels the query if the node stops.
         let mut task = tokio::spawn(async move { engine.collect(&spec, &account, &own, &stopped).await });
         let _guard = stop.clone().drop_guard();
