@@ -271,8 +271,10 @@ async fn voter_that_missed_a_promotion_elects_the_new_voter() -> anyhow::Result<
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_membership_changes_are_rejected() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
+    assert_eq!(cluster.unum(&["member", "add", &format!("7={}", free_address()?)])?.code, Some(0));
     for (args, expected) in [
         (&["member", "remove", "1"][..], "replica 1 is the last voter"),
+        (&["member", "add", "7=127.0.0.1:1"], "run `unum member update 7 --addr 127.0.0.1:1`"),
         (&["member", "remove", "9"], "replica 9 is not a cluster member"),
         (&["member", "promote", "9"], "replica 9 is not a cluster member"),
         (&["member", "add", "1=127.0.0.1:1"], "give the new replica an ID that has never been used"),

@@ -181,7 +181,9 @@ async fn add(Add { database, location, enroll, connection }: Add, program: &Prog
         Some(running) if running == RunningAgent::of(&connection) => {
             "The running agent publishes it within seconds.".into()
         }
-        Some(_) => format!("The running agent uses other endpoints or certificates. Restart it as: {start}"),
+        Some(_) => format!(
+            "The running agent uses other endpoints or certificates. If they are another cluster's, restart it as: {start}"
+        ),
         None if location.config.is_some() => {
             format!("Unless it is running, start the agent as the file's owner: {start}")
         }

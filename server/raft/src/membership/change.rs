@@ -41,10 +41,13 @@ impl Group {
             if member.addr == addr {
                 return self.wait_for_membership_commit().await;
             }
-            let why = format!(
-                "replica {id} is already a member, at {}; give the new replica an ID that has never been used",
-                member.addr,
-            );
+            let mut remedy = "give the new replica an ID that has never been used".to_owned();
+            if member.role == Role::Learner {
+                remedy = format!(
+                    "if that address is wrong, run `unum member update {id} --addr {addr}`; otherwise, {remedy}"
+                );
+            }
+            let why = format!("replica {id} is already a member, at {}; {remedy}", member.addr);
             return self.refuse(why).await;
         }
         if let Some(member) = members.members.iter().find(|member| member.addr == addr) {

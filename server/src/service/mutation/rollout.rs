@@ -108,7 +108,10 @@ fn check_evidence(
         return refused("a rollout needs the history, which is off; run ALTER HISTORY ON, or use CANARY");
     }
     if state.history().latest_id() < SAMPLES_MIN {
-        return refused(format!("a rollout needs {SAMPLES_MIN} history samples to compare with; wait, or use CANARY"));
+        return refused(format!(
+            "a rollout needs {SAMPLES_MIN} history samples to compare with; wait, shorten the wait with ALTER HISTORY INTERVAL, \
+             or use CANARY"
+        ));
     }
     let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::from)?;
     let is_published = |table: &str| nodes.iter().any(|node| rows(state, node, table, []).next().is_some());

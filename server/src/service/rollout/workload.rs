@@ -106,7 +106,9 @@ impl Workload {
             Some("the changed nodes are idle, or were idle before the rollout")
         } else {
             let is_unwatched = !current.is_subset(&tested) && stage.rollout.guards.is_empty();
-            is_unwatched.then_some("there are no workload counters and no GUARD rules")
+            is_unwatched.then_some(
+                "there are no workload counters and no GUARD rules; roll back, and repeat the change with a GUARD",
+            )
         }
     }
 
