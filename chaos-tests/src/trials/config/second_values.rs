@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::settings::running;
+use super::settings::{SELF_TUNING, running};
 use crate::harness::databases::{Database, Kind};
 use crate::trials::session::Session;
 
@@ -108,7 +108,7 @@ fn other_values(name: &str, value: &str, choices: &str, (min, max): (&str, &str)
         }
         _ => {}
     }
-    others.retain(|other| !other.eq_ignore_ascii_case(value) && !is_foreign(name));
+    others.retain(|other| !other.eq_ignore_ascii_case(value) && !is_foreign(name) && name != SELF_TUNING);
     others.into_iter().map(|other| (name.to_owned(), other)).collect()
 }
 

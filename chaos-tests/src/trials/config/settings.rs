@@ -6,6 +6,9 @@ use crate::harness::databases::{Database, Kind};
 use crate::trials::session::{Rows, Session};
 use crate::violation::Violation;
 
+/// MySQL adjusts this setting by itself while `innodb_thread_concurrency` is limited, so the trials ignore it.
+pub(super) const SELF_TUNING: &str = "innodb_thread_sleep_delay";
+
 /// By lowercase name.
 pub(super) type Values = BTreeMap<String, String>;
 
@@ -20,6 +23,9 @@ pub(super) struct Settings {
 impl Settings {
     pub(super) async fn read(kind: Kind, server: &Database) -> anyhow::Result<Self> {
         let mut session = Session::of_admin(kind, server.port).await?;
+        if matches!(kind, Kind::Mariadb | Kind::Mysql) {
+            session.rows(&format!("SET SESSION sql_select_limit = {}", u64::MAX)).await?;
+        }
         let persisted = match kind {
             Kind::Postgres => values(session.rows("SELECT name, setting FROM pg_file_settings ORDER BY seqno").await?),
             Kind::Mysql => {
@@ -89,6 +95,7 @@ pub(super) async fn running(kind: Kind, session: &mut Session) -> anyhow::Result
         Kind::Redis => "CONFIG GET *",
     };
     let mut running = values(session.rows(statement).await?);
+    running.remove(SELF_TUNING);
     // MariaDB shows these sets in an arbitrary order.
     for name in ["replicate_do_table", "replicate_ignore_table"] {
         running.entry(name.to_owned()).and_modify(|tables| {

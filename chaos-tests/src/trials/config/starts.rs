@@ -44,6 +44,10 @@ pub(in crate::trials) const TRIAL: Trial = Trial {
         fault!(Manual mariadb_reads_an_empty_filter_as_all on Layout::packaged(Mariadb), [
             Set("log_slow_filter = ''"), Ends("applied"), Says("at its next start, the server sets log_slow_filter"),
         ]),
+        fault!(Manual mysql_reads_an_empty_file_name_as_the_default on Layout::packaged(Mysql), [
+            Set("innodb_buffer_pool_filename = ''"), Ends("applied"), Says("the next start is untested"), Restart(0),
+            Answers(0, "SELECT @@innodb_buffer_pool_filename", "ib_buffer_pool"),
+        ]),
         fault!(Manual mariadb_page_size_must_fit_the_data on Layout::packaged(Mariadb), [
             Set("innodb_page_size = 8192"), Ends("rejected"), Says(WOULD_NOT_START), Restart(0),
             Set("innodb_purge_batch_size = 500"), EndsQuietly, Set("back_log = 90"), Ends("needs restart"), IsQuiet,

@@ -161,6 +161,13 @@ impl Test<'_> {
 
     /// MySQL needs seconds to create its data, so a value that it runs with is only validated, unless that fails.
     async fn mysql(&self) -> Result<NextStart, String> {
+        // InnoDB can replace an empty entry with its default, and only after the last moment at which a test can look.
+        let is_emptied = |changed: &&Changed| changed.key.starts_with("innodb_") && changed.value.is_empty();
+        if let Some(Changed { key, .. }) =
+            self.plan.changes.iter().filter(|changed| !changed.is_static).find(is_emptied)
+        {
+            return Err(format!("a test cannot show whether InnoDB keeps an empty {key}"));
+        }
         // MySQL reads some entries as options, and sets the others once it has started. It does not say which.
         let (mut changed, mut all) = (self.plan.next.clone(), self.plan.next.clone());
         changed.extend(self.persisted.next.iter().filter(|(name, _)| self.is_changed(name)).cloned());
