@@ -323,11 +323,12 @@ pub(super) const TIMEOUT: Cause = Cause {
             limits.extend(["statement_timeout", "max_execution_time", "max_statement_time"]);
         }
         if with_code(case, LOCK_TIMEOUTS)?.is_some() {
-            limits.extend(["lock_timeout", "lock_wait_timeout", "innodb_lock_wait_timeout"]);
+            limits.extend(["lock_timeout", "*lock_wait_timeout"]);
         }
-        let sets_limit = |link: &Link| link.statement.as_deref().is_some_and(|text| mentions(text, &limits));
+        let names: Vec<&str> = limits.iter().map(|limit| limit.trim_start_matches('*')).collect();
+        let sets_limit = |link: &Link| link.statement.as_deref().is_some_and(|text| mentions(text, &names));
         let change = match optional(settings::changed(case.onset(), symptom, &[Lowered(&limits.join(" "))]))? {
-            None => role_default(case, &limits)?.filter(sets_limit).map(Explanation::new),
+            None => role_default(case, &names)?.filter(sets_limit).map(Explanation::new),
             change => change,
         };
         // A lower timeout ends statements sooner, so it cannot add database time.
