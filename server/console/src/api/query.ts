@@ -21,6 +21,7 @@ export interface Answer<Row = AnyRow> {
   replica: number;
   elapsed_us: number;
   warnings: string[];
+  /** The warnings with their codes. Absent if there are none. */
   diagnostics?: Diagnostic[];
   /** Set by the console if it merged these rows from results that reached their LIMIT. */
   isCut?: boolean;

@@ -5,7 +5,7 @@ import type { Diagnostic } from '../api/http';
 import { isDenied, isMissingData } from '../api/query';
 import { formatNumber, formatTime, localizeTimes } from '../lib/format';
 import { groupBy } from '../lib/group';
-import { relevantWarnings, warningsOf } from '../lib/warnings';
+import { relevantWarnings } from '../lib/warnings';
 import { useConnection } from '../state/connection';
 import { useWarnings } from '../state/notes';
 import { useScope } from '../state/scope';
@@ -51,7 +51,7 @@ export function Panel<Row>(props: PanelProps<Row>) {
   const remedies = scope.remedies.filter((remedy) => remedy.table === table);
   const isExplained = (warning: Diagnostic) =>
     scope.remedies.some((remedy) => remedy.node === warning.node && remedy.table === warning.table);
-  const received = queries.flatMap((each) => (each.answer ? warningsOf(each.answer) : []));
+  const received = queries.flatMap((each) => each.answer?.diagnostics ?? []);
   useWarnings(relevantWarnings(received, scope.nodes).filter((warning) => !isExplained(warning)));
   const rows = query.answer?.rows.length ?? 0;
   const isCut = query.answer?.isCut === true || (limit !== undefined && rows >= limit);

@@ -6,7 +6,7 @@ import { groupBy } from './group';
 export interface Wait extends NodeKey {
   waiting_id: string | null;
   blocking_id: string | null;
-  /** The next three are null or absent for an older agent. */
+  /** The next three can be null or absent in a stored sample. */
   head_id?: string | null;
   head_waiters?: string | null;
   is_truncated?: boolean | null;

@@ -7,7 +7,7 @@ export type Capability = (typeof CAPABILITIES)[number];
 
 export interface DatabaseSource extends NodeKey {
   kind: string | null;
-  /** Null or absent for an older agent. */
+  /** Null if unknown. A stored sample can lack the column. */
   capabilities?: string | null;
 }
 

@@ -1,4 +1,4 @@
-// Takes apart the prose in `cluster_sources`, which is all that old samples and agents before 0.4.0 have.
+// Takes apart the prose in `cluster_sources`, for stored samples that have no `source_problems`.
 
 /** Splits a source's message, `table: cause; remedy; table: …`, by table. */
 export function remedies(message: string): { table: string; text: string }[] {

@@ -1,14 +1,11 @@
 // Reduces the warnings of a page's queries to one note per subject.
 
 import type { Diagnostic } from '../api/http';
-import type { Answer } from '../api/query';
 import { selects } from '../sql/nodes';
 import { groupBy } from './group';
 
+/** A warning that the console itself raises. */
 export const withoutCode = (message: string): Diagnostic => ({ code: 'other', message });
-
-/** Replicas before 0.4.0 send no codes. */
-export const warningsOf = (answer: Answer<unknown>) => answer.diagnostics ?? answer.warnings.map(withoutCode);
 
 /** The time picker and the charts' axes already show these. */
 const REDUNDANT = ['sample_read', 'history_start'];

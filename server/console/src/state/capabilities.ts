@@ -13,35 +13,26 @@ import { isSettled, useQuery } from './useQuery';
 export interface Lacking {
   capability: Capability;
   isLoading: boolean;
-  /** By node name. Nodes with older agents are not listed. */
+  /** By node name. Nodes whose capabilities are unknown are not listed. */
   nodes: Map<string, DatabaseSource>;
 }
 
 /** Runs no query unless `isNeeded`. */
 export function useLacking(capability: Capability, nodes: string, isNeeded = true): Lacking {
-  const column = useQuery(
-    onlyIf(
-      isNeeded,
-      sql`SELECT 1 FROM information_schema.columns
-WHERE table_schema = 'unum' AND table_name = 'cluster_sources' AND column_name = 'capabilities'`,
-    ),
-    { pollMs: 60_000 },
-  );
-  const hasColumn = Boolean(column.answer?.rows.length);
   const sources = useQuery<DatabaseSource>(
     onlyIf(
-      hasColumn,
+      isNeeded,
       sql`SELECT node_type, node_id, kind, capabilities FROM ${clusterTable('sources')}
 WHERE ${nodeCondition(nodes)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT ${NODES_MAX}`,
     ),
     { pollMs: 10_000 },
   );
-  const error = column.error ?? sources.error;
+  const { error } = sources;
   const hasFailed = error && !isMissingData(error) && !isDenied(error);
   useWarnings(hasFailed ? [withoutCode(`Cannot read what the agents allow: ${error.message}`)] : []);
   return {
     capability,
-    isLoading: !isSettled(column) || (hasColumn && !isSettled(sources)),
+    isLoading: !isSettled(sources),
     nodes: nodesWithout(sources.answer?.rows ?? [], capability),
   };
 }

@@ -23,7 +23,7 @@ interface SourceRow extends NodeKey {
   source: string | null;
   state: string | null;
   message: string | null;
-  /** Older agents lack this column. */
+  /** A stored sample can lack this column. */
   unavailable?: string | null;
 }
 

@@ -56,7 +56,7 @@ test('a whole tree is in doubt unless its root is known to be the cause', () => 
   assert.deepEqual(doubts([linked(3, 2, 1, 2)]), ['truncated', 'truncated'], "the blocker's own wait is missing");
   assert.deepEqual(doubts([linked(2, null, null, null)]), ['unknown blocker', 'unknown blocker']);
   assert.deepEqual(doubts([linked(1, 2, null, null), linked(2, 1, null, null)]), [undefined, undefined], 'a deadlock');
-  assert.deepEqual(doubts([wait(2, 1)]), [undefined, undefined], 'an older agent');
+  assert.deepEqual(doubts([wait(2, 1)]), [undefined, undefined], 'a sample without these columns');
   assert.deepEqual(doubts([wait(2, 1)], true), ['truncated', 'truncated']);
 });
 

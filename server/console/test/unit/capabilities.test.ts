@@ -11,7 +11,7 @@ const source = (node_id: string, capabilities?: string | null, kind = 'mysql') =
 });
 
 test('only a node that reports its capabilities can lack one', () => {
-  const sources = [source('none', ''), source('some', 'kill, logs'), source('old', null), source('older')];
+  const sources = [source('none', ''), source('some', 'kill, logs'), source('unknown', null), source('sampled')];
   assert.deepEqual([...nodesWithout(sources, 'kill').keys()], ['db/none']);
   assert.deepEqual([...nodesWithout(sources, 'plans').keys()], ['db/none', 'db/some']);
   assert.equal(nodesWithout([source('a', 'kill'), source('a', '')], 'kill').size, 0, 'one source is enough');

@@ -12,12 +12,12 @@ import { setParams } from '../../state/route';
 import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
 import { ChangeButtons } from './ChangeButtons';
-import type { PlannedSetting } from './Preview';
+import type { ChangedSetting } from './Preview';
 
 /** The user is watching a rollout. */
 const POLL_MS = 1000;
 
-interface Progress extends PlannedSetting {
+interface Progress extends ChangedSetting {
   actual: string | null;
   state: string;
   error: string | null;

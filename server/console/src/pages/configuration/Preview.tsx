@@ -5,16 +5,18 @@ import { SettingValue } from '../../components/cells';
 import { DataTable, textColumn, type Column } from '../../components/DataTable';
 import { nodeName, type NodeKey } from '../../sql/nodes';
 
-export interface PlannedSetting extends NodeKey {
+export interface ChangedSetting extends NodeKey {
   key: string;
   old: string | null;
   desired: string | null;
-  // Replicas before 0.4.0 return none of these.
-  stage?: Numeric;
-  persisted?: string | null;
-  desired_with_unit?: string | null;
-  pending_edits?: string | null;
-  verified?: boolean | null;
+}
+
+export interface PlannedSetting extends ChangedSetting {
+  stage: Numeric;
+  persisted: string | null;
+  desired_with_unit: string | null;
+  pending_edits: string | null;
+  verified: boolean | null;
 }
 
 const COLUMNS: Column<PlannedSetting>[] = [
@@ -27,8 +29,8 @@ const COLUMNS: Column<PlannedSetting>[] = [
 /** Each is shown only if some row has a value. */
 const OPTIONAL: Column<PlannedSetting>[] = [
   textColumn('Stage', (row) => row.stage?.toString() ?? null),
-  textColumn('Persisted value', (row) => row.persisted ?? null),
-  textColumn('Pending edits', (row) => row.pending_edits ?? null),
+  textColumn('Persisted value', (row) => row.persisted),
+  textColumn('Pending edits', (row) => row.pending_edits),
   textColumn('Verified', (row) => (row.verified ? 'yes' : null)),
 ];
 

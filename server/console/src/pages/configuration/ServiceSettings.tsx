@@ -116,7 +116,7 @@ ORDER BY value IS NULL AND staged_change_id IS NULL, node_type, \`key\` LIMIT ${
       query={query}
       limit={SETTINGS_MAX}
       note={useTime().isPast && 'Desired values have no history. This panel shows the present.'}
-      empty="No program has declared settings in memory that you can read. This list needs feature level 5."
+      empty="No program has declared settings in memory that you can read."
     >
       {() =>
         matches.length > 0 ? (

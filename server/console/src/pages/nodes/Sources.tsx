@@ -21,7 +21,7 @@ export interface Source extends DatabaseSource {
   last_success: string | null;
   failures: string | null;
   status: string;
-  /** Older agents lack these columns. */
+  /** A stored sample can lack these columns. */
   login_error?: string | null;
   login_failing_since?: string | null;
 }
