@@ -1,5 +1,6 @@
 //! Data directories that releases recorded in `server/tests/releases`, and checks of the current build against them.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
@@ -12,10 +13,13 @@ use crate::harness::source_path;
 /// The directory with one subdirectory per release, for [`source_path`].
 pub const RELEASES: &str = "server/tests/releases";
 
-/// A fixture, unpacked into the directory of a single-replica cluster that is not running yet.
+/// The subdirectory of the last release, which alone has recorded interfaces and programs.
+pub const LAST_RELEASE: &str = "26150cc7";
+
+/// A fixture, unpacked into the directory of a cluster that is not running yet.
 #[derive(Debug)]
 pub struct Fixture {
-    /// A single-replica cluster whose data directory was written by the release.
+    /// A cluster whose data directories were written by the release. It has one replica, except in the fixture `cluster`.
     pub cluster: Cluster,
     env: Vec<String>,
 }
@@ -23,17 +27,25 @@ pub struct Fixture {
 impl Fixture {
     /// Unpacks the fixture `kind` of `release`.
     pub fn open(release: &str, kind: &str) -> anyhow::Result<Self> {
-        Self::open_with(release, kind, Setup::plain(1, ""))
+        Self::open_with(release, kind, Setup::plain(if kind == "cluster" { 3 } else { 1 }, ""))
     }
 
     /// Like [`Self::open`], with another server binary or environment.
     pub fn open_with(release: &str, kind: &str, setup: Setup) -> anyhow::Result<Self> {
         let env = setup.env.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let (certificates, encrypted) = (matches!(kind, "users" | "agent" | "secrets"), kind.ends_with("encrypted"));
-        let cluster = Cluster::prepare_with(Setup { certificates, encrypted, ..setup })?;
+        let mut cluster = Cluster::prepare_with(Setup { certificates, encrypted, ..setup })?;
         let archive = source_path(&format!("{RELEASES}/{release}/{kind}.tar.gz"));
         sh("tar", &["-xzf", &archive, "-C", &cluster.dir().to_string_lossy()])?;
-        std::fs::rename(cluster.dir().join("data"), &cluster.member(1).data_dir)?;
+
+        if let [single] = &cluster.members[..] {
+            std::fs::rename(cluster.dir().join("data"), &single.data_dir)?;
+        } else {
+            for member in &cluster.members {
+                std::fs::rename(cluster.dir().join(format!("data-{}", member.id)), &member.data_dir)?;
+            }
+            cluster.adopt_directories();
+        }
         Ok(Self { cluster, env })
     }
 
@@ -42,13 +54,17 @@ impl Fixture {
         self.cluster.dir().join(name)
     }
 
-    /// The output of `unumd check`. The replica must be stopped.
+    /// The output of `unumd check` for each replica. The replicas must be stopped.
     pub fn check(&self) -> anyhow::Result<String> {
-        let mut args = self.env.clone();
-        args.extend([self.cluster.program()?.display().to_string(), "check".to_owned()]);
-        args.push(format!("--data-dir={}", self.cluster.member(1).data_dir.display()));
-        args.extend(self.cluster.key_file().map(|file| format!("--key-file={}", file.display())));
-        succeed(Path::new("env"), &args)
+        let mut reports = String::new();
+        for member in &self.cluster.members {
+            let mut args = self.env.clone();
+            args.extend([self.cluster.program()?.display().to_string(), "check".to_owned()]);
+            args.push(format!("--data-dir={}", member.data_dir.display()));
+            args.extend(self.cluster.key_file().map(|file| format!("--key-file={}", file.display())));
+            reports += &succeed(Path::new("env"), &args)?;
+        }
+        Ok(reports)
     }
 
     /// Verifies that replaying the directory gives the state hashes that the release computed.
@@ -59,6 +75,24 @@ impl Fixture {
         let (actual, expected) = (hashes(&self.check()?), hashes(&std::fs::read_to_string(self.path("check.txt"))?));
         ensure!(!expected.is_empty() && actual == expected, "state hashes {actual:?} instead of {expected:?}");
         Ok(())
+    }
+
+    /// The contents of the replicas' files of history samples and blocks.
+    pub fn history_files(&self) -> anyhow::Result<BTreeMap<PathBuf, Vec<u8>>> {
+        let mut files = BTreeMap::new();
+        for member in &self.cluster.members {
+            let dir = member.data_dir.join("history");
+            if !dir.exists() {
+                continue;
+            }
+            for entry in dir.read_dir()? {
+                let path = entry?.path();
+                if path.extension().is_some_and(|extension| extension == "sample" || extension == "block") {
+                    files.insert(path.clone(), std::fs::read(path)?);
+                }
+            }
+        }
+        Ok(files)
     }
 
     /// Verifies that the running replica returns the results that the release returned.

@@ -1,6 +1,7 @@
 //! Released data directories and backups open with the hashes and results that the release recorded.
 
 use unum_chaos_tests::harness::cluster::until;
+use unum_chaos_tests::harness::query::first;
 use unum_chaos_tests::harness::release::{Fixture, RELEASES};
 use unum_chaos_tests::harness::source_path;
 use unum_client::{Address, Change, Client};
@@ -13,16 +14,36 @@ pub(crate) fn fixtures(kind: &str) -> anyhow::Result<Vec<Fixture>> {
     releases.iter().map(|release| Fixture::open(release.file_name().to_str().unwrap(), kind)).collect()
 }
 
+/// Starts the replicas on the fixture's data directories, and verifies that they keep all of its history files.
+async fn open(fixture: &mut Fixture) -> anyhow::Result<()> {
+    let recorded = fixture.history_files()?;
+    fixture.verify_hashes()?;
+    fixture.cluster.start_all().await?;
+    fixture.verify_directory_results()?;
+    fixture.verify_results()?;
+
+    // A killed replica can have the file of a sample that was never committed.
+    let client = fixture.cluster.client_of_all()?;
+    let sql = "SELECT COALESCE(MAX(sample_id), 0) + 1 AS id FROM information_schema.history_samples";
+    let uncommitted = format!("{:010}-", first::<u64>(&client, sql, "id").await?);
+    let kept = fixture.history_files()?;
+    for (path, contents) in &recorded {
+        let is_uncommitted = path.file_name().unwrap().to_str().unwrap().starts_with(&uncommitted);
+        assert!(is_uncommitted || kept.get(path) == Some(contents), "{} was deleted or changed", path.display());
+    }
+    Ok(())
+}
+
 /// Runs a replica on each fixture's data directory, and then on a restore of its backup.
 async fn verify(kind: &str) -> anyhow::Result<()> {
     for mut fixture in fixtures(kind)? {
-        fixture.verify_hashes()?;
-        fixture.cluster.start_all().await?;
-        fixture.verify_directory_results()?;
-        query_and_stop(&mut fixture).await?;
+        open(&mut fixture).await?;
+        log_in_and_stop(&mut fixture).await?;
+
         restore(&mut fixture, "backup")?;
         fixture.cluster.start_all().await?;
-        query_and_stop(&mut fixture).await?;
+        fixture.verify_results()?;
+        log_in_and_stop(&mut fixture).await?;
     }
     Ok(())
 }
@@ -46,8 +67,7 @@ pub(crate) fn restore(fixture: &mut Fixture, backup: &str) -> anyhow::Result<()>
     Ok(())
 }
 
-async fn query_and_stop(fixture: &mut Fixture) -> anyhow::Result<()> {
-    fixture.verify_results()?;
+async fn log_in_and_stop(fixture: &mut Fixture) -> anyhow::Result<()> {
     if let Some(authority) = &fixture.cluster.authority {
         let analyst = Client::builder(fixture.cluster.endpoints()).certificates(Some(authority.trust_only()?));
         let analyst = analyst.password("analyst", "fixture password").build()?;
@@ -118,6 +138,30 @@ async fn collectors_and_their_results_are_readable() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn totals_of_expired_samples_are_readable() -> anyhow::Result<()> {
     verify("totals").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn declared_counters_and_reserved_tables_are_readable() -> anyhow::Result<()> {
+    verify("counters").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_that_was_upgraded_without_finalizing_opens() -> anyhow::Result<()> {
+    verify("unfinalized").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_that_was_finalized_just_before_the_stop_opens() -> anyhow::Result<()> {
+    verify("finalized").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_were_killed_under_load_reach_the_same_state() -> anyhow::Result<()> {
+    for mut fixture in fixtures("cluster")? {
+        open(&mut fixture).await?;
+        fixture.cluster.verify_equal_states().await?;
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -39,6 +39,7 @@ async fn finalize(mut fixture: Fixture, released: FeatureLevel) -> anyhow::Resul
     let rejected = fixture.unum(&["upgrade", "finalize"]).unwrap_err().to_string();
     assert!(rejected.contains("start or remove replica 2"), "{rejected}");
     fixture.unum(&["member", "remove", "2"])?;
+    fixture.cluster.forget(2);
     for _ in 0..2 {
         assert!(fixture.unum(&["upgrade", "finalize"])?.contains("feature level 5"));
     }
@@ -51,7 +52,6 @@ async fn finalize(mut fixture: Fixture, released: FeatureLevel) -> anyhow::Resul
 
     restore(&mut fixture, "finalized")?;
     assert!(fixture.check()?.contains("data format 8"));
-    fixture.cluster.forget(2);
     fixture.cluster.start_all().await?;
     assert!(fixture.unum(&["upgrade", "status"])?.contains("cluster feature level: 5"));
     fixture.verify_results()

@@ -13,4 +13,4 @@ mod sdk_36a310a;
 mod sdk_6fbfcfe;
 mod sdk_99fde63;
 mod settings;
-mod warnings;
+mod statements;

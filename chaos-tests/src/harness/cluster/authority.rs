@@ -51,10 +51,15 @@ impl Authority {
 
     /// Only the trusted CA, for clients that authenticate with a password.
     pub fn trust_only(&self) -> anyhow::Result<Certificates> {
-        let dir = self.0.join("believed");
+        Ok(Certificates::read(&self.trust_dir()?)?)
+    }
+
+    /// A directory with only the CA's certificate.
+    pub fn trust_dir(&self) -> anyhow::Result<PathBuf> {
+        let dir = self.0.join("trust");
         std::fs::create_dir_all(&dir)?;
         std::fs::copy(self.0.join("replicas-authority.pem"), dir.join("replicas-authority.pem"))?;
-        Ok(Certificates::read(&dir)?)
+        Ok(dir)
     }
 
     /// The certificates of the harness's clients.

@@ -55,6 +55,12 @@ impl Cluster {
         Ok(())
     }
 
+    /// Makes the replicas continue in data directories that another cluster wrote, at this cluster's addresses.
+    pub fn adopt_directories(&mut self) {
+        self.is_bootstrapped = true;
+        self.advertise_peer_addresses();
+    }
+
     /// Sets the program of replicas that start from now on: a binary of this build by name, or an absolute path.
     pub fn set_program(&mut self, unumd: &str) {
         unumd.clone_into(&mut self.setup.unumd);

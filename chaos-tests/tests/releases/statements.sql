@@ -1,5 +1,5 @@
--- Statements of operators that the SQL tests lack, one on each line. The next release records their warnings
--- and columns. Those that need a variable ID or a live node, or whose warnings depend on timing, are in scripts/.
+-- Statements of operators that the SQL tests lack, one on each line. The next release records their
+-- columns. Those that need a variable ID or a live node are in scripts/.
 SELECT id, cpu, memory FROM cluster_node_infos ORDER BY cpu DESC LIMIT 10
 SELECT node_type, COUNT(*), AVG(cpu) FROM cluster_node_infos GROUP BY node_type
 SELECT id FROM cluster_node_infos WHERE cpu > 1000
@@ -114,6 +114,12 @@ REVOKE TOKENS
 DROP USER ann
 REVOKE SELECT ON cluster_node_info FROM analysts
 DROP ROLE analysts
+ALTER TABLE cluster_events RESERVE FOR tikv, pd, tidb
+ALTER TABLE cluster_events SET KEY () COUNTERS (bytes)
+SELECT * FROM information_schema.table_options
+SELECT * FROM information_schema.service_config
+ALTER TABLE cluster_events SET KEY DEFAULT
+ALTER TABLE cluster_events UNRESERVE
 ALTER TABLE cluster_events MODIFY ok TEXT
 ALTER TABLE cluster_events DROP COLUMN ok
 DROP TABLE cluster_events

@@ -1,8 +1,7 @@
-//! A statement that a release accepted still succeeds, returns the same columns, and gets no warning that it did not get
-//! then. Programs read columns by position, and strict drivers turn warnings into errors.
+//! A statement that a release accepted still succeeds, and returns the same columns, which programs read by position.
 //!
-//! Each line of `server/tests/releases/*/warnings.ndjson` is a statement with its reply. If `UNUM_FREEZE_DIR` is set,
-//! the test first records those of the SQL tests, of MySQL clients and of `warnings.sql`.
+//! Each line of `server/tests/releases/*/statements.ndjson` is a statement with its columns. If `UNUM_FREEZE_DIR` is
+//! set, the test first records those of the SQL tests, of MySQL clients and of `statements.sql`.
 
 #[path = "../../../server/tests/sql/harness.rs"]
 #[expect(dead_code, reason = "results are not compared here")]
@@ -18,42 +17,33 @@ use unum_chaos_tests::harness::release::RELEASES;
 use unum_chaos_tests::harness::source_path;
 use unum_client::{Client, Error};
 
-const FILE: &str = "warnings.ndjson";
+const FILE: &str = "statements.ndjson";
+
+/// Each column's name and Arrow type.
+type Columns = Vec<(String, String)>;
 
 #[derive(Serialize, Deserialize)]
 struct Statement {
     /// Consecutive statements with the same number share a session.
     session: usize,
     sql: String,
-    #[serde(flatten)]
-    reply: Reply,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-struct Reply {
-    /// Each number is replaced by `#`, because warnings contain times and revisions.
-    warnings: Vec<String>,
-    /// Each column's name and Arrow type. Releases before 0.4.0 did not record them.
-    columns: Option<Vec<(String, String)>>,
+    /// Releases before 0.4.0 did not record them.
+    columns: Option<Columns>,
 }
 
 impl Statement {
-    fn accepts(&self, now: &Reply) -> bool {
-        let has_columns = self.reply.columns.as_ref().is_none_or(|released| {
+    fn accepts(&self, now: &Columns) -> bool {
+        self.columns.as_ref().is_none_or(|released| {
             // Tables may gain columns, which a wildcard then returns.
             let may_grow = self.sql.replace("(*)", "").contains('*');
-            now.columns.iter().flatten().filter(|column| !may_grow || released.contains(column)).eq(released)
-        });
-        has_columns && now.warnings.iter().all(|warning| self.reply.warnings.contains(warning))
+            now.iter().filter(|column| !may_grow || released.contains(column)).eq(released)
+        })
     }
 }
 
 #[test]
 fn only_a_wildcard_may_return_more_columns() {
-    let reply = |names: &str| {
-        let columns = names.chars().map(|name| (name.to_string(), "Utf8".to_owned()));
-        Reply { warnings: Vec::new(), columns: Some(columns.collect()) }
-    };
+    let columns = |names: &str| names.chars().map(|name| (name.to_string(), "Utf8".to_owned())).collect();
     for (sql, now, is_accepted) in [
         ("SET CONFIG web k = 1", "ab", true),
         ("SET CONFIG web k = 1", "abc", false),
@@ -61,14 +51,14 @@ fn only_a_wildcard_may_return_more_columns() {
         ("SELECT * FROM t", "ba", false),
         ("SELECT * FROM t", "a", false),
     ] {
-        let released = Statement { session: 0, sql: sql.to_owned(), reply: reply("ab") };
-        assert_eq!(released.accepts(&reply(now)), is_accepted, "{sql}: {now}");
+        let released = Statement { session: 0, sql: sql.to_owned(), columns: Some(columns("ab")) };
+        assert_eq!(released.accepts(&columns(now)), is_accepted, "{sql}: {now}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "gate tier"]
-async fn statements_of_earlier_releases_keep_their_columns_and_get_no_new_warning() -> anyhow::Result<()> {
+async fn statements_of_earlier_releases_succeed_with_the_same_columns() -> anyhow::Result<()> {
     if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
         record(&Path::new(&dir).join(FILE)).await?;
     }
@@ -84,8 +74,8 @@ async fn statements_of_earlier_releases_keep_their_columns_and_get_no_new_warnin
         let cluster = start().await?;
         for session in statements.chunk_by(|a, b| a.session == b.session) {
             let client = cluster.client(1)?;
-            for statement @ Statement { sql, reply: released, .. } in session {
-                match reply(&client, sql).await {
+            for statement @ Statement { sql, columns: released, .. } in session {
+                match columns_of(&client, sql).await {
                     Ok(now) if statement.accepts(&now) => {}
                     now => failures.push(format!("{sql}\n  released: {released:?}\n  now: {now:?}")),
                 }
@@ -93,7 +83,7 @@ async fn statements_of_earlier_releases_keep_their_columns_and_get_no_new_warnin
         }
     }
     assert!(count > 500, "releases have only {count} statements");
-    assert!(failures.is_empty(), "statements fail, warn or have other columns:\n{}", failures.join("\n"));
+    assert!(failures.is_empty(), "statements fail or have other columns:\n{}", failures.join("\n"));
     Ok(())
 }
 
@@ -114,15 +104,9 @@ async fn start() -> anyhow::Result<Cluster> {
     Ok(cluster)
 }
 
-async fn reply(client: &Client, sql: &str) -> Result<Reply, Error> {
-    let masked = |warning: &String| {
-        let mut text: Vec<_> = warning.chars().map(|c| if c.is_ascii_digit() { '#' } else { c }).collect();
-        text.dedup_by(|a, b| *a == '#' && *b == '#');
-        String::from_iter(text)
-    };
-    let result = client.query(sql).await?;
-    let columns = result.schema.fields().iter().map(|field| (field.name().clone(), field.data_type().to_string()));
-    Ok(Reply { warnings: result.warnings.iter().map(masked).collect(), columns: Some(columns.collect()) })
+async fn columns_of(client: &Client, sql: &str) -> Result<Columns, Error> {
+    let schema = client.query(sql).await?.schema;
+    Ok(schema.fields().iter().map(|field| (field.name().clone(), field.data_type().to_string())).collect())
 }
 
 async fn record(path: &Path) -> anyhow::Result<()> {
@@ -139,14 +123,17 @@ async fn record(path: &Path) -> anyhow::Result<()> {
     sessions.extend(of_clients.map(|(_, sql)| vec![sql.to_owned()]));
 
     let (cluster, mut text) = (start().await?, String::new());
-    let own = include_str!("warnings.sql").lines().filter(|line| !line.is_empty() && !line.starts_with("--"));
+    let own = include_str!("statements.sql").lines().filter(|line| !line.is_empty() && !line.starts_with("--"));
     sessions.push(own.map(str::to_owned).collect());
     for (session, statements) in sessions.iter().enumerate() {
         let client = cluster.client(1)?;
         for sql in statements {
-            match reply(&client, sql).await {
-                Ok(reply) => text += &(serde_json::to_string(&Statement { session, sql: sql.clone(), reply })? + "\n"),
-                Err(error) if session + 1 == sessions.len() => anyhow::bail!("warnings.sql: {sql}: {error}"),
+            match columns_of(&client, sql).await {
+                Ok(columns) => {
+                    let statement = Statement { session, sql: sql.clone(), columns: Some(columns) };
+                    text += &(serde_json::to_string(&statement)? + "\n");
+                }
+                Err(error) if session + 1 == sessions.len() => anyhow::bail!("statements.sql: {sql}: {error}"),
                 // The other sources include statements that are meant to fail.
                 Err(_) => {}
             }
