@@ -28,7 +28,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
-          image: unum:0.5.0
+          image: unum:0.6.0
           command: [unum, agent]
           args: [--node-type=host, --id=$(NODE_NAME), --ip=$(NODE_IP), --whole-host]
           env:

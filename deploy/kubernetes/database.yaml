@@ -44,7 +44,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: agent
-          image: unum:0.5.0
+          image: unum:0.6.0
           command: [unum, agent, --config=/etc/unum/config/agent.toml]
           env:
             - name: UNUM_ENDPOINTS

@@ -100,7 +100,7 @@ spec:
                     app.kubernetes.io/name: unum
       containers:
         - name: unumd
-          image: unum:0.5.0
+          image: unum:0.6.0
           command: [unumd, serve]
           env:
             - name: POD_NAME
