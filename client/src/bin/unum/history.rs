@@ -25,9 +25,12 @@ const S3_RETRIES_MAX: usize = 5;
 
 const S3_REMEDY: &str = "check the bucket, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT";
 
+const CA_REMEDY: &str = "install the ca-certificates package, or set SSL_CERT_FILE to the server's CA certificate";
+
 /// Causes as the HTTP client words them, and their remedies.
-const REMEDIES: [(&str, &str); 2] = [
-    ("UnknownIssuer", "install the ca-certificates package, or set SSL_CERT_FILE to the server's CA certificate"),
+const REMEDIES: [(&str, &str); 3] = [
+    ("UnknownIssuer", CA_REMEDY),
+    ("No CA certificates", CA_REMEDY),
     ("URL scheme is not allowed", "use an https:// endpoint, or set AWS_ALLOW_HTTP=true on a trusted network"),
 ];
 
@@ -72,6 +75,12 @@ struct Destination {
     bytes: u64,
 }
 
+#[expect(clippy::disallowed_methods, reason = "the HTTP client panics without it, and this is Unum's own program")]
+fn install_tls_provider() {
+    // This fails only if a provider is already installed.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+}
+
 /// Reports an error with all of its causes, because an HTTP error's own text omits them.
 fn failed(name: &str, error: impl Into<Box<dyn std::error::Error>>) -> Error {
     let error = error.into();
@@ -99,6 +108,7 @@ impl Destination {
                 if bucket.is_empty() {
                     return Err(failed(&name, "the bucket is missing; write s3://BUCKET/PREFIX"));
                 }
+                install_tls_provider();
                 let retry = RetryConfig { max_retries: S3_RETRIES_MAX, ..RetryConfig::default() };
                 let bucket = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry).build();
                 let prefix = Path::parse(prefix).map_err(|error| failed(&name, error))?;

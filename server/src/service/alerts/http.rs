@@ -194,6 +194,12 @@ fn read_secret(key: &str, path: &Path) -> anyhow::Result<String> {
     read(path)
 }
 
+#[expect(clippy::disallowed_methods, reason = "the HTTP client panics without it, and this is Unum's own program")]
+fn install_tls_provider() {
+    // This fails only if a provider is already installed.
+    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+}
+
 impl Endpoint {
     /// Builds a request to this endpoint. Blocks on file reads.
     fn request(&self, method: Method) -> anyhow::Result<RequestBuilder> {
@@ -203,11 +209,11 @@ impl Endpoint {
                 .with_context(|| format!("{} must contain one HTTP or HTTPS URL", path.display()))?,
         };
         let has_tls = url.scheme() == "https";
+        install_tls_provider();
         let mut client = reqwest::Client::builder()
             .timeout(REQUEST_TIMEOUT)
             .user_agent(concat!("unumd/", env!("CARGO_PKG_VERSION")))
-            .redirect(reqwest::redirect::Policy::none())
-            .tls_built_in_root_certs(has_tls && self.ca_file.is_none());
+            .redirect(reqwest::redirect::Policy::none());
         // Allow a proxy only for HTTPS webhooks. Chat services often require a proxy, but without TLS the proxy would
         // see the secret URL.
         if !has_tls || matches!(self.address, Address::Public(_)) {
@@ -219,9 +225,12 @@ impl Endpoint {
             let bundle = bundle.with_context(|| {
                 format!("{} contains no PEM certificate; set ca_file to a CA certificate", path.display())
             })?;
-            client = bundle.into_iter().fold(client, reqwest::ClientBuilder::add_root_certificate);
+            client = client.tls_certs_only(bundle);
+        } else if !has_tls {
+            // Plain HTTP must work on a host without CA certificates.
+            client = client.tls_certs_only([]);
         }
-        let request = client.build()?.request(method, url);
+        let request = client.build().context("cannot set up HTTPS; install the ca-certificates package, or set ca_file")?.request(method, url);
         Ok(match &self.credentials {
             None => request,
             Some(Credentials::Basic { user, password_file }) => {
