@@ -27,6 +27,3 @@ pub mod trials;
 pub mod violation;
 pub mod webhook_receiver;
 pub mod workload;
-
-// Re-exported because the programs in `tests/releases`, which must not change, import this module path.
-pub use harness::cluster;

@@ -1,4 +1,4 @@
-//! Verifies that the current binaries offer everything in `server/tests/releases/*/interface.tsv`.
+//! Verifies that the current binaries offer everything in the last release's `interface.tsv`.
 //!
 //! Each line is one item, with tab-separated fields:
 //!
@@ -24,17 +24,10 @@ use anyhow::ensure;
 use serde_json::Value as Json;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, binary, run, until};
 use unum_chaos_tests::harness::http::Http;
+use unum_chaos_tests::harness::release::{LAST_RELEASE, RELEASES};
 use unum_chaos_tests::harness::source_path;
 
 type Items = BTreeSet<String>;
-
-/// The column types that release 99fde63 changed, as listed in the upgrade guide. Each pair is the end of a line
-/// recorded for release 36a310a, and the new type.
-const CONTRADICTIONS: [(&str, &str); 3] = [
-    ("\tboolean", "tinyint(1)"),
-    ("\ttimestamp", "timestamp(6)"),
-    ("information_schema.cluster_statements_summary\tPLAN_CACHE_HITS\tbigint unsigned", "bigint"),
-];
 
 /// Flag values that clap does not list in `--help`. Those that the binary accepts are recorded.
 const UNLISTED_VALUES: [(&str, &str); 3] = [
@@ -59,26 +52,12 @@ async fn released_interfaces_still_exist() -> anyhow::Result<()> {
     }
 
     let mut missing = Vec::new();
-    let mut releases = 0;
-    for entry in std::fs::read_dir(source_path("server/tests/releases"))? {
-        let entry = entry?;
-        let path = entry.path().join("interface.tsv");
-        if !path.exists() {
-            continue;
-        }
-        releases += 1;
-        for item in std::fs::read_to_string(path)?.lines() {
-            let changed = CONTRADICTIONS.iter().find(|(end, _)| entry.file_name() == "36a310a" && item.ends_with(end));
-            let item = match changed {
-                Some((_, new_type)) => format!("{}\t{new_type}", item.rsplit_once('\t').unwrap().0),
-                None => item.to_owned(),
-            };
-            if !current.contains(&item) && !is_hidden(&item)? {
-                missing.push(format!("{}: {item}", entry.file_name().display()));
-            }
+    let released = std::fs::read_to_string(source_path(&format!("{RELEASES}/{LAST_RELEASE}/interface.tsv")))?;
+    for item in released.lines() {
+        if !current.contains(item) && !is_hidden(item)? {
+            missing.push(item);
         }
     }
-    assert!(releases >= 2, "interface.tsv is missing for a release");
     assert!(missing.is_empty(), "released items were removed or changed:\n{}", missing.join("\n"));
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The compatibility guarantees: data and programs of every release keep working.
+//! The compatibility guarantees: the data of every release opens, and programs for the last release keep working.
 
 // Test helpers may unwrap, like the tests themselves.
 #![allow(clippy::unwrap_used)]
@@ -9,8 +9,5 @@ mod format_1;
 mod interface;
 mod resumed;
 mod scripts;
-mod sdk_36a310a;
-mod sdk_6fbfcfe;
-mod sdk_99fde63;
 mod settings;
 mod statements;

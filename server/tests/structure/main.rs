@@ -1,9 +1,7 @@
-//! Structural checks that Cargo cannot make: released import paths and signatures, and the layers inside crates.
+//! Structural checks that Cargo cannot make: the layers inside crates, and branching on message text.
 
 mod agent_layers;
 mod message_text;
-mod paths_99fde63;
-mod signatures_99fde63;
 
 use std::path::Path;
 

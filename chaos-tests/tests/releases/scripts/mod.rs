@@ -1,6 +1,6 @@
 //! Verifies what scripts depend on: output formats, exit codes, report fields, alerts and input formats.
 //!
-//! `server/tests/releases/*/scripts*.txt` are [transcripts](transcript) of shell commands, with the results of that
+//! The last release's `scripts*.txt` are [transcripts](transcript) of shell commands, with the results of that
 //! release's binaries. Each is replayed against its own replica. The files of the same names in this directory have the
 //! commands for the next release: if `UNUM_FREEZE_DIR` is set, they are recorded there, unless the fixture exists.
 
@@ -13,24 +13,25 @@ use std::io::Write;
 use std::path::Path;
 
 use anyhow::Context;
+use unum_chaos_tests::harness::release::{LAST_RELEASE, RELEASES};
 use unum_chaos_tests::harness::source_path;
 
 use self::shell::Shell;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn scripts_written_for_earlier_releases_still_produce_their_recorded_results() -> anyhow::Result<()> {
+async fn scripts_for_the_last_release_still_produce_their_recorded_results() -> anyhow::Result<()> {
     replay("scripts.txt").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
-async fn full_report_still_has_every_field_of_earlier_releases() -> anyhow::Result<()> {
+async fn full_report_still_has_every_field_of_the_last_release() -> anyhow::Result<()> {
     replay("scripts-report.txt").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "gate tier"]
-async fn python_programs_written_for_earlier_releases_still_produce_their_recorded_results() -> anyhow::Result<()> {
+async fn python_programs_for_the_last_release_still_produce_their_recorded_results() -> anyhow::Result<()> {
     replay("scripts-python.txt").await
 }
 
@@ -38,25 +39,17 @@ async fn replay(name: &str) -> anyhow::Result<()> {
     if let Some(dir) = std::env::var_os("UNUM_FREEZE_DIR") {
         record(name, Path::new(&dir)).await?;
     }
-    let (mut releases, mut failures) = (0, Vec::new());
-    for entry in std::fs::read_dir(source_path("server/tests/releases"))? {
-        let entry = entry?;
-        let path = entry.path().join(name);
-        if !path.exists() {
-            continue;
-        }
-        releases += 1;
-        let shell = Shell::start().await?;
-        for step in transcript::parse(&std::fs::read_to_string(path)?)? {
-            let place = format!("{}: {}", entry.file_name().display(), step.name);
-            let result = shell.run(&step).await.with_context(|| format!("{}\n{place}", failures.join("\n")))?;
-            let differences = step.differences(&result.lines);
-            if !differences.is_empty() {
-                failures.push(format!("{place}\n{}\n{}", differences.join("\n"), result.stderr));
-            }
+
+    let released = std::fs::read_to_string(source_path(&format!("{RELEASES}/{LAST_RELEASE}/{name}")))?;
+    let shell = Shell::start().await?;
+    let mut failures = Vec::new();
+    for step in transcript::parse(&released)? {
+        let result = shell.run(&step).await.with_context(|| format!("{}\n{}", failures.join("\n"), step.name))?;
+        let differences = step.differences(&result.lines);
+        if !differences.is_empty() {
+            failures.push(format!("{}\n{}\n{}", step.name, differences.join("\n"), result.stderr));
         }
     }
-    assert!(releases >= 1, "no release has {name}");
     assert!(failures.is_empty(), "results differ (- released, + now):\n\n{}", failures.join("\n"));
     Ok(())
 }

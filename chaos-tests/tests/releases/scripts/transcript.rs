@@ -21,21 +21,6 @@ use std::fmt;
 
 use anyhow::{Context, bail};
 
-/// JSON fields that were added outside the prefix that a released transcript declares with `@additions`.
-const ADDED_FIELDS: [&str; 1] = [".generatorURL"];
-
-/// Released lines that were wrong results, by step and prefix. The upgrade guide lists their corrections.
-///
-/// 0.3.0 blamed a failing statement on any schema change of its table, such as a dropped index. Because of that false
-/// cause, the same statement's slowdown was a finding of its own, with its own unchecked causes. It is now a link in
-/// the failure's chain, and the released lines for its cause, `index_removed`, still apply.
-const CORRECTED: [(&str, &str); 4] = [
-    ("Report: JSON fields", ".findings[].cause[schema_mismatch]."),
-    ("Report: JSON fields", r#".findings[].kind = "slower_statement""#),
-    ("Report: JSON fields", ".findings[].not_checked[lock_holder]."),
-    ("MCP: diagnose", ".result.structuredContent.rows[].not_checked[lock_holder]."),
-];
-
 /// The most differing lines that are reported for one step.
 const DIFFERENCES_MAX: usize = 20;
 
@@ -96,11 +81,9 @@ impl Step {
 
     /// Compares the exit code and output of a run with the expected ones. Empty if they are compatible.
     pub(super) fn differences(&self, actual: &[String]) -> Vec<String> {
-        let mut expected = [&[format!("exit {}", self.exit_code)], &self.expected[..]].concat();
-        expected.retain(|line| !CORRECTED.iter().any(|(step, prefix)| self.name == *step && line.starts_with(prefix)));
+        let expected = [&[format!("exit {}", self.exit_code)], &self.expected[..]].concat();
         let is_addition = |line: &String| {
-            let mut prefixes = self.additions.as_deref().into_iter().chain(ADDED_FIELDS);
-            prefixes.any(|prefix| line.starts_with(prefix)) && !expected.contains(line)
+self.additions.as_ref().is_some_and(|prefix| line.starts_with(prefix)) && !expected.contains(line)
         };
         let actual: Vec<String> = actual.iter().filter(|line| !is_addition(line)).cloned().collect();
         if actual == expected {

@@ -1,4 +1,4 @@
-//! Verifies that Raft messages have the bytes that the releases send, in both directions.
+//! Verifies that Raft messages have the bytes that the last release sends, in both directions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ fn line<T: Message>(name: &str, message: T) -> String {
 }
 
 #[test]
-fn raft_messages_are_encoded_as_in_earlier_releases() {
+fn raft_messages_are_encoded_as_in_the_last_release() {
     type Transferred = TransferLeaderResponse<TypeConfig>;
     let (vote, candidate) = (Vote::new_committed(300, 2.into()), Vote::new(301, 3.into()));
     let (early, late) = (Some(log_id(7, 70_000)), Some(log_id(8, 70_001)));
