@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes the Debian packages, a tarball and SHA256SUMS from binaries that are already built for this host.
 # Requires dpkg-dev and help2man. --for-tests strips the binaries, and omits the tarball, the compression and the
-# versions of the required libraries. Any other option is cargo-deb's, which then builds the packages; that is deprecated.
+# versions of the required libraries.
 set -euo pipefail
 umask 022
 
@@ -10,14 +10,12 @@ fail() {
     exit 1
 }
 
-[ $# -ge 2 ] || fail "usage: $0 BINARY_DIR OUTPUT_DIR [--for-tests | CARGO_DEB_OPTION...]"
-compression=xz cargo_deb_options=("${@:3}") tools=(dpkg-shlibdeps help2man)
-if [ "${*:3}" = --for-tests ]; then
-    compression=none cargo_deb_options=()
-elif [ $# -gt 2 ]; then
-    tools+=(cargo-deb xz)
-fi
-for tool in "${tools[@]}"; do
+case "$#:${3:-}" in
+2:) compression=xz ;;
+3:--for-tests) compression=none ;;
+*) fail "usage: $0 BINARY_DIR OUTPUT_DIR [--for-tests]" ;;
+esac
+for tool in dpkg-shlibdeps help2man; do
     command -v "$tool" >/dev/null || fail "$tool is not installed; see docs/INSTALL.md#build-packages"
 done
 for program in unum unumd; do
@@ -110,29 +108,9 @@ build() {
     dpkg-deb --root-owner-group "-Z$compression" --build "$dir" "$out/${files[-1]}" >/dev/null
 }
 
-# build_with_cargo_deb PACKAGE UNIT
-build_with_cargo_deb() {
-    local dir=$stage/$1
-    cp -r "$root/deploy/debian/$1" "$dir"
-    mv "$dir/manifest.toml" "$dir/Cargo.toml"
-    cp "$tree/LICENSE" "$tree/etc/$2" "$dir/"
-    ln -s "$tree" "$dir/tree"
-    ln -s "$stage/manual" "$dir/manual"
-    # Cargo rejects a manifest without a target.
-    install -Dm644 /dev/null "$dir/src/lib.rs"
-    files+=("$1_$version-1_$(dpkg --print-architecture).deb")
-    (cd "$dir" && CARGO_TARGET_DIR=$dir/target cargo deb --no-build --no-strip --compress-system "${cargo_deb_options[@]}" \
-        --maintainer "${DEB_MAINTAINER:-The Unum project}" --deb-version "$version-1" --output "$out/${files[-1]}")
-}
-
-if [ ${#cargo_deb_options[@]} -gt 0 ]; then
-    build_with_cargo_deb unum unum-agent.service
-    build_with_cargo_deb unum-server unumd.service
-else
-    put_assets
-    build unum unum unum-agent.service
-    build unum-server unumd unumd.service
-fi
+put_assets
+build unum unum unum-agent.service
+build unum-server unumd unumd.service
 
 cd "$out"
 sha256sum "${files[@]}" | tee SHA256SUMS

@@ -46,7 +46,6 @@
 #[cfg(feature = "cli")]
 mod bench_support;
 
-// Re-export each item by name, because a released export can never be removed.
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub use bench_support::{FlightClient, serve_stand_in, serve_stub};
@@ -57,7 +56,6 @@ pub use unum_host::{
     Contents, Program, SharedFile, Stamp, collect, log_writer as logs, signal, terminal, this_program, user_path,
 };
 pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue, SettingsOrigin, TableOptions};
-pub use unum_sdk::certs::private_files as own_files;
 pub use unum_sdk::{
     Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
     ColumnName, ColumnTypes, Consistency, DataType, Diagnostic, DiagnosticCode, DiagnosticLevel, Enrollee,
@@ -74,8 +72,6 @@ pub use unum_sdk::{compression, multiset, result};
 pub mod config {
     #[cfg(feature = "agent")]
     pub use unum_agent::config::{SettableKeys, command, file, hook};
-    #[allow(deprecated)]
-    pub use unum_sdk::config::{Announcement, Announcements, Announcer, announcements};
     pub use unum_sdk::config::{
         CONFIG_COLUMNS, CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigTransactions, ConfigType,
         ConfigUpdate, InitialSettings, MASK, PushRequest, PushRequester, PushRequests, ReportDetails, SettingFacts,
@@ -88,13 +84,10 @@ pub mod config {
 /// They wait on external systems, so the caller must apply a timeout. Dropping the future cancels the call.
 #[cfg(feature = "agent")]
 pub mod sources {
-    pub use unum_agent::released::{Missing, Reading, Source, open};
+    pub use unum_agent::open;
     pub use unum_agent::source::{
-        Cluster, Kind, Persistence, Secret, SetOutcome, SourceSpec, TableSelection, Tls, Updated, duration,
+        Cluster, Kind, Missing, Persistence, Reading, Secret, SetOutcome, Source, SourceSpec, TableSelection, Tls, Updated, duration,
     };
-    // Names of earlier releases.
-    #[doc(hidden)]
-    pub use unum_agent::source::{Persistence as Lasting, SetOutcome as Settled, TableSelection as Wanted};
     pub use unum_host::process::{ProcessFacts, ProcessWatch};
     pub use unum_proto::schemas as tables;
 }
@@ -106,7 +99,3 @@ pub mod repl {
     pub use unum_repl::output;
     pub use unum_repl::{Format, Script, Verdict, run_interactive, run_script, show};
 }
-
-// Aliases for names that earlier releases exported.
-#[doc(hidden)]
-pub use self::{Enrollee as Newcomer, EnrollmentScope as Newcomers, IssuedCertificate as MadeCertificate};

@@ -16,7 +16,6 @@ pub mod bootstrap;
 pub mod check;
 pub mod config;
 pub mod demo;
-mod deprecated;
 pub mod frontend;
 pub mod replica;
 mod self_report;
@@ -26,7 +25,5 @@ pub mod telemetry;
 #[doc(hidden)]
 pub mod test_alert;
 
-#[doc(hidden)]
-pub use deprecated::{base, catalog, consensus, node, restore, sql, storage};
 #[doc(hidden)]
 pub use service::ingest::upload::{check_keys_label, keys_label_examples};

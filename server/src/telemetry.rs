@@ -35,10 +35,10 @@ pub enum LogFormat {
     Json,
 }
 
-/// Sends the process's logs to `log`. `filter` uses the syntax of `RUST_LOG`: `unum_server=debug,openraft=warn`.
+/// Sends the process's logs to `log`. `filter` uses the syntax of `RUST_LOG`: `unum=debug,openraft=warn`.
 pub fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), String> {
     let warning = unum_host::log_filter::warning(filter);
-    let filter = EnvFilter::try_new(unum_host::log_filter::expand(filter)).map_err(|e| {
+    let filter = EnvFilter::try_new(filter).map_err(|e| {
         format!("the log filter {filter:?} is not valid: {e}; use a level such as info, and 2>FILE for a log file")
     })?;
     if let Some(warning) = warning {

@@ -16,7 +16,6 @@
 pub mod config;
 mod engines;
 mod readers;
-pub mod released;
 pub mod runtime;
 pub mod setup;
 pub mod source;
@@ -24,6 +23,6 @@ mod transaction;
 
 pub use unum_parsers as parsers;
 
-pub use self::engines::{
+pub use self::engines::{open, 
     check_heap_profile, check_logs, check_password_file, heap_profile_examples, log_examples, password_file_examples,
 };

@@ -22,10 +22,6 @@ pub fn is_command(c: char) -> bool {
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-// Names of earlier releases.
-#[doc(hidden)]
-pub use self::escape_message as told;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -47,7 +47,6 @@ mod shared;
 mod status;
 mod tables;
 
-// Re-export each item by name, because a released export can never be removed.
 pub use builder::NodeBuilder;
 pub use node::Node;
 pub use pending_push::PendingPush;

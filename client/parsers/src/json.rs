@@ -8,10 +8,12 @@ use unum_proto::model::{ColumnName, Invalid};
 
 use super::envelope::{self, Choice};
 use super::error::{at, quoted};
-use super::json_syntax;
 use super::json_text::{self, Json};
 use super::ndjson::{self, KeyOrder};
 use super::sheet::Sheet;
+
+/// The remedy for malformed JSON. The parser's error has the cause and the position.
+pub(super) const SYNTAX_REMEDY: &str = "correct the JSON at that position, with keys and strings in double quotes";
 
 /// A step of a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +71,7 @@ pub(super) fn read(text: &str, path: Option<&Path>, sheet: &mut Sheet) -> Result
     for document in json_text::documents(text) {
         let document = document.map_err(|e| {
             let remedy = match text.trim_start().starts_with(['{', '[']) {
-                true => json_syntax::REMEDY,
+                true => SYNTAX_REMEDY,
                 false => "remove any text before the JSON, or name the actual format, as in --format csv",
             };
             Invalid::new(format!("invalid JSON: {e}"), remedy)

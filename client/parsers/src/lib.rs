@@ -28,8 +28,6 @@ mod existing;
 mod format;
 mod infer;
 mod json;
-#[doc(hidden)]
-pub mod json_syntax;
 mod json_text;
 mod lazy_rows;
 mod logfmt;

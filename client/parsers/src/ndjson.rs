@@ -7,7 +7,7 @@ use super::error::{at, quoted};
 use super::json_text::Json;
 use super::report::Report;
 use super::sheet::Sheet;
-use super::{envelope, json_syntax};
+use super::{envelope, json};
 
 const ONE_PER_LINE: &str = "provide one complete object per line, or read a document with --format json";
 
@@ -24,7 +24,7 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
             |detail: String, remedy: &str| at(line, format!("{} is not a JSON object{detail}", quoted(text)), remedy);
         let object = Json::parse(text).map_err(|e| {
             let is_whole = text.trim_start().starts_with('{') && !e.is_eof();
-            invalid(format!(": {e}"), if is_whole { json_syntax::REMEDY } else { ONE_PER_LINE })
+            invalid(format!(": {e}"), if is_whole { json::SYNTAX_REMEDY } else { ONE_PER_LINE })
         })?;
         if !object.is_object() {
             return Err(invalid(String::new(), ONE_PER_LINE));

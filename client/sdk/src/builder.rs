@@ -10,15 +10,6 @@ use crate::transport::{Dialer, Endpoints, LogIn, OptionNames};
 use crate::{Client, Error};
 
 impl Client {
-    /// Creates a client that connects on first use.
-    ///
-    /// # Errors
-    /// [`Error::Refused`] if `endpoints` is empty or contains an invalid address.
-    #[deprecated(note = "use `Client::builder(endpoints).build()`")]
-    pub fn connect_lazy<S: Into<String>>(endpoints: impl IntoIterator<Item = S>) -> Result<Self, Error> {
-        Self::builder(endpoints).build()
-    }
-
     /// Connects to the replicas at the given `host:port` addresses with default options. At least one must be
     /// reachable.
     ///

@@ -27,17 +27,3 @@ pub mod syntax_error;
 #[doc(hidden)]
 pub mod thread;
 pub mod wire;
-
-// Re-exports that keep the import paths of earlier releases working.
-#[cfg(feature = "full")]
-#[doc(hidden)]
-pub use self::{
-    net::resolver as names,
-    pki::{enrollment as enrolment, issuer as issuing, sealed_secret as sealing, tls, token},
-};
-
-#[doc(hidden)]
-pub mod socket {
-    pub use crate::net::connector::{CLUSTER, Secured, connect_lazy, connect_lazy_or};
-    pub use crate::net::write_coalescing::CoalescingStream as Together;
-}

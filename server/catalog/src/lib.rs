@@ -81,10 +81,3 @@ pub use state::{NODES_MAX, Snapshot, State, TABLES_MAX, Table};
 pub use stored::{ROW_BYTES, StoredRow, StoredRows};
 pub use unused::{SchemaObject, Unused};
 pub use usage::QuotaUsage;
-
-// Aliases for the names used in earlier releases.
-#[doc(hidden)]
-pub use self::{
-    LivenessChange as Silence, Provenance as Came, QuotaUsage as Held, SchemaObject as Place, UploadProgress as Begun,
-    rbac as access,
-};

@@ -82,15 +82,6 @@ pub struct PackedRun<'a> {
     pub came: Provenance,
 }
 
-/// A decoded [`PackedRun`].
-#[derive(Debug, Clone, Copy)]
-pub struct Run<'a> {
-    /// The rows, laid out as in [`Snapshot`].
-    pub rows: &'a [Row],
-    /// When the rows were collected and received, and their revision.
-    pub came: Provenance,
-}
-
 impl Pieces {
     /// An empty list whose numbering starts at `first`.
     pub(super) fn from(first: u64) -> Self {
@@ -186,12 +177,6 @@ impl Pieces {
     pub fn row_refs(&self) -> impl Iterator<Item = StoredRow<'_>> {
         self.list.iter().flat_map(|piece| piece.rows.refs())
     }
-
-    /// The rows of all pieces, decoded.
-    #[deprecated(note = "use `row_refs`, which does not decode and keep a copy of the rows")]
-    pub fn all_rows(&self) -> impl Iterator<Item = &Row> {
-        self.list.iter().flat_map(|piece| piece.rows.iter())
-    }
 }
 
 impl Snapshot {
@@ -232,27 +217,6 @@ impl Table {
     pub fn row_refs(&self) -> impl Iterator<Item = StoredRow<'_>> {
         let own = self.snapshots.values().flat_map(|snapshot| snapshot.rows.refs());
         own.chain(self.pieces.values().flat_map(Pieces::row_refs))
-    }
-
-    /// A node's rows, decoded.
-    #[deprecated(note = "use `packed_runs`, which does not decode and keep a copy of the rows")]
-    pub fn runs<'a>(&'a self, node: &NodeKey, snapshot: &'a Snapshot) -> impl Iterator<Item = Run<'a>> + use<'a> {
-        self.packed_runs(node, snapshot).map(|run| Run { rows: run.rows, came: run.came })
-    }
-
-    /// A node's rows, decoded; `None` if it has not pushed the table.
-    #[deprecated(note = "use `node_rows`, which does not decode and keep a copy of the rows")]
-    pub fn rows_of<'a>(&'a self, node: &NodeKey) -> Option<impl Iterator<Item = &'a Row> + use<'a>> {
-        Some(self.packed_runs(node, self.snapshots.get(node)?).flat_map(|run| run.rows.iter()))
-    }
-
-    /// The rows of all nodes, decoded.
-    #[deprecated(note = "use `row_refs`, which does not decode and keep a copy of the rows")]
-    pub fn all_rows(&self) -> impl Iterator<Item = &Row> {
-        self.snapshots
-            .iter()
-            .flat_map(|(node, snapshot)| self.packed_runs(node, snapshot))
-            .flat_map(|run| run.rows.iter())
     }
 }
 

@@ -35,10 +35,6 @@ impl LogThrottle {
     }
 }
 
-// An alias for the name used in earlier releases.
-#[doc(hidden)]
-pub use LogThrottle as Seldom;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -48,10 +48,6 @@ impl RateLimiter {
     }
 }
 
-// An alias for the name used in earlier releases.
-#[doc(hidden)]
-pub use RateLimiter as Rates;
-
 #[cfg(test)]
 mod tests {
     use super::*;

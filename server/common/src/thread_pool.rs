@@ -386,10 +386,6 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default()
 }
 
-// Aliases for the names used in earlier releases.
-#[doc(hidden)]
-pub use self::{RunningTask as AtWork, ThreadPool as Crew};
-
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::AtomicBool;

@@ -46,7 +46,6 @@
 mod applied_state;
 #[cfg(test)]
 mod conformance;
-mod deprecated;
 mod error;
 pub mod format_1;
 mod group;
@@ -67,9 +66,6 @@ pub mod test_util;
 pub mod transport;
 mod types;
 
-// An alias for the name used in earlier releases.
-#[doc(hidden)]
-pub use DurableState as Had;
 pub use error::{BarrierError, Failure, ProposeError, StartError};
 pub use group::{Group, Options, Resources, StateReader, Tasks, Timing};
 pub use health::alarm::{Alarm, AlarmKind};

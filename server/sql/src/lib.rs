@@ -83,16 +83,3 @@ pub use variables::{
     ACTIVE_ROLES, AUTOCOMMIT, CONSISTENCY, IN_TRANSACTION, MAX_EXECUTION_TIME, READ_ONLY, SNAPSHOT_REVISION, WAIT_S,
     WAIT_TIMEOUT, active_roles, version,
 };
-
-// Compatibility aliases for the names that earlier releases exported.
-#[doc(hidden)]
-pub use self::{
-    CachedLookup as KeptLookup, ErrorKind as Mistake, LookupEligibility as Asked, LookupOutcome as LookedUp,
-    ReadContext as View,
-};
-
-#[doc(hidden)]
-#[deprecated(note = "errors are no longer rewritten, so this returns `None`")]
-pub fn wrong_object_kind(_: &ReadContext, _: &str) -> Option<String> {
-    None
-}

@@ -111,9 +111,6 @@ pub(super) struct ServeArgs {
     /// Bootstrap a single-replica cluster. Other replicas can join later.
     #[arg(long)]
     pub(super) single: bool,
-    /// Ignored, because cluster IDs are random. Accepted so that existing service files keep working.
-    #[arg(long = "cluster-name", hide = true)]
-    _cluster_name: Option<String>,
     /// Peer address at which the other replicas reach this one. A changed address is announced to the cluster. Default
     /// for a new replica: its --initial-cluster entry, or --peer-listen.
     #[arg(long, value_name = "HOST:PORT")]

@@ -155,12 +155,6 @@ fn without_secrets(mut error: toml::de::Error, text: &str) -> String {
 }
 
 impl File {
-    #[doc(hidden)]
-    #[deprecated(note = "errors no longer guess a key's section, so this returns `None`")]
-    pub fn section_of(_key: &str) -> Option<String> {
-        None
-    }
-
     pub(crate) fn hides_history_schemas(&self) -> bool {
         self.sql.hide_history_schemas != 0
     }

@@ -28,7 +28,3 @@ pub mod revocations;
 pub mod tls;
 mod utc;
 mod wrong_protocol;
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use tls as secured;

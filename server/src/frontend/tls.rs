@@ -314,7 +314,3 @@ impl Connected for Secured {
         self.caller.clone()
     }
 }
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use self::IssuedAt as MadeAt;

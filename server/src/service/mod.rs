@@ -38,16 +38,3 @@ pub(crate) mod rollout;
 pub mod rules;
 pub(crate) mod turns;
 pub mod watch;
-
-// Aliases for the names that earlier releases used.
-#[doc(hidden)]
-pub use self::{
-    auth::{enrollment as enrolment, login as log_in, mysql_scramble as scramble, principal as asker},
-    builtin_tables::{self as published, raft_status},
-    cluster::{admin, backup, init as founding},
-    ingest::{quota as limits, registration as publishers, timestamps as times},
-    maintenance::{
-        defrag as disk_use, health, liveness, node_gc as reaper, table_gc as sweep, upload_gc as unfinished,
-    },
-    mutation as change, node_config as configure, query_registry as query_log,
-};

@@ -36,7 +36,3 @@ pub use store::{Durability, Store};
 pub use store_key::StoreKey;
 
 pub use self::sled::SledEngine;
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use self::DirectoryId as Place;

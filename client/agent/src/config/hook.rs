@@ -23,10 +23,6 @@ const REJECTED: i32 = 2;
 /// Exit code: the value takes effect after a restart.
 const NEEDS_RESTART: i32 = 3;
 
-/// How long the command may take.
-#[deprecated(note = "Unum does not use it; pass your own timeout")]
-pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
-
 /// How much of the hook's stdout is kept.
 const OUTPUT_BYTES_MAX: usize = 64 * 1024;
 

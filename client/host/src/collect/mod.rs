@@ -13,7 +13,6 @@
 mod address;
 mod cgroup;
 #[cfg(feature = "full")]
-mod deprecated;
 #[cfg(feature = "full")]
 pub(crate) mod disk_space;
 pub(crate) mod embedded;
@@ -38,8 +37,6 @@ pub(crate) mod reader;
 mod tables;
 pub use address::host_ip;
 #[cfg(feature = "full")]
-#[allow(deprecated)]
-pub use deprecated::HostCollector;
 pub use host::info_of_program;
 #[cfg(feature = "full")]
 pub use host_tables::{Collected, HostTables, PROCESSES_DEFAULT, PROCESSES_MAX};

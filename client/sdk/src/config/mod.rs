@@ -5,7 +5,6 @@
 //! - [`ConfigTransactions`] is a handler that can undo a change from its own record.
 //! - [`push_requests`] lets a configuration handler wait until the new values are published.
 
-mod deprecated;
 mod facts;
 mod in_memory;
 mod initial;
@@ -22,8 +21,6 @@ use unum_proto::model::secrets::{is_secret, is_secret_value};
 pub use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigType, MASK, ReportDetails};
 use unum_proto::model::{Invalid, Row, TableSnapshot, Value};
 
-#[allow(deprecated)]
-pub use self::deprecated::{Announcement, Announcements, Announcer, announcements};
 pub(crate) use self::facts::remove_facts;
 pub use self::facts::{SettingFacts, config_table_with_facts};
 pub(crate) use self::in_memory::{InMemory, Reset, WholeMessages};

@@ -217,24 +217,9 @@ pub fn value(array: &dyn Array, index: usize) -> Value {
 }
 
 /// Conversion from a result value to a Rust type.
-///
-/// Implement [`FromValue::from_value`]. Its default exists only for types that implement the deprecated `from_array`;
-/// the two defaults call each other, so a type must override one of them.
 pub trait FromValue: Sized {
     /// Converts a non-NULL value. Returns `None` if this type cannot represent it.
-    #[allow(deprecated)]
-    fn from_value(value: Found<'_>) -> Option<Self> {
-        match value {
-            Found::Plain(value) => Self::from_array(&small::single(value)?, 0),
-            Found::Other(array, index) => Self::from_array(array, index),
-        }
-    }
-
-    /// Converts the non-NULL value at `index`. Returns `None` if the array has another type.
-    #[deprecated(note = "use `from_value`, which needs no Arrow array")]
-    fn from_array(array: &dyn Array, index: usize) -> Option<Self> {
-        Self::from_value(Found::of(array, index))
-    }
+    fn from_value(value: Found<'_>) -> Option<Self>;
 
     /// Returns this type's representation of NULL, or `None` (the default) if it has none.
     fn from_null() -> Option<Self> {

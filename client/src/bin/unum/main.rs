@@ -177,7 +177,7 @@ impl Write for EscapedLines {
 /// The filter in `RUST_LOG`, if it is set and valid.
 fn configured_log_filter() -> Option<EnvFilter> {
     let text = std::env::var(EnvFilter::DEFAULT_ENV).ok()?;
-    let filter = EnvFilter::try_new(log_filter::expand(&text));
+    let filter = EnvFilter::try_new(&text);
     let warning = match &filter {
         Ok(_) => log_filter::warning(&text),
         Err(error) => Some(format!("{error}, so it is ignored; use a level such as debug")),

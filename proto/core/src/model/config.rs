@@ -47,12 +47,6 @@ pub const CONFIG_COLUMNS: &[(&str, DataType, &str)] = &[
     ("description", DataType::Text, "Description of the setting"),
 ];
 
-/// The former path of [`super::secrets::is_secret`].
-#[deprecated(note = "moved to `model::secrets::is_secret`")]
-pub fn is_secret(key: &str) -> bool {
-    super::secrets::is_secret(key)
-}
-
 /// The type of a setting, as declared by its node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfigType {

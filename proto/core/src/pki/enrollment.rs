@@ -129,10 +129,6 @@ impl FromStr for EnrolmentToken {
     }
 }
 
-// Aliases for names that earlier releases exported.
-#[doc(hidden)]
-pub use self::{EnrollmentScope as Newcomers, IssuedCertificate as MadeCertificate};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -323,7 +323,3 @@ impl State {
         self.open_targets.range(bound(0)..=bound(u64::MAX)).map(|(_, id)| *id)
     }
 }
-
-// An alias for the name that earlier releases exported.
-#[doc(hidden)]
-pub use self::ConfigIntent as ConfigWish;

@@ -25,7 +25,3 @@ pub use change::{AccountChange, Granted};
 pub use enrollment::{EnrolmentGrant, TokenHash};
 pub use privilege::{KINDS, Privilege, Scope, Tables};
 pub use rights::{AUDIT_TABLE, ActiveRoles, Denied, Rights, TableVisibility};
-
-// An alias for the name used in earlier releases.
-#[doc(hidden)]
-pub use self::TableVisibility as Seen;

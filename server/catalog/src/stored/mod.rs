@@ -12,8 +12,6 @@ mod row;
 mod tests;
 
 use std::borrow::Cow;
-use std::ops::Deref;
-use std::sync::OnceLock;
 
 use arrow::array::ArrayRef;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -30,15 +28,13 @@ use crate::columnar;
 pub const ROW_BYTES: u64 = 24;
 
 /// A sequence of rows.
-///
-/// Dereferencing to [`PackedRows`] is for callers that predate this type: it may convert all rows and keep the copy.
 #[derive(Debug, Clone)]
 pub struct StoredRows(Layout);
 
 #[derive(Debug, Clone)]
 enum Layout {
     Packed(PackedRows),
-    Columns(Columns, OnceLock<Box<PackedRows>>),
+    Columns(Columns),
 }
 
 impl StoredRows {
@@ -49,11 +45,11 @@ impl StoredRows {
     }
 
     fn of_columns(columns: Columns) -> Self {
-        Self(Layout::Columns(columns, OnceLock::new()))
+        Self(Layout::Columns(columns))
     }
 
     fn columns(&self) -> Option<&Columns> {
-        if let Layout::Columns(columns, _) = &self.0 { Some(columns) } else { None }
+        if let Layout::Columns(columns) = &self.0 { Some(columns) } else { None }
     }
 
     /// Whether the rows are stored by column.
@@ -66,7 +62,7 @@ impl StoredRows {
     pub fn len(&self) -> usize {
         match &self.0 {
             Layout::Packed(rows) => rows.len(),
-            Layout::Columns(columns, _) => columns.rows,
+            Layout::Columns(columns) => columns.rows,
         }
     }
 
@@ -80,7 +76,7 @@ impl StoredRows {
     pub fn refs(&self) -> impl ExactSizeIterator<Item = StoredRow<'_>> + DoubleEndedIterator + Clone {
         (0..self.len()).map(|index| match &self.0 {
             Layout::Packed(rows) => rows.row(index).into(),
-            Layout::Columns(columns, _) => StoredRow(Location::Columns(columns, index)),
+            Layout::Columns(columns) => StoredRow(Location::Columns(columns, index)),
         })
     }
 
@@ -112,7 +108,7 @@ impl StoredRows {
     pub fn value_bytes(&self) -> u64 {
         match &self.0 {
             Layout::Packed(rows) => rows.value_bytes(),
-            Layout::Columns(columns, _) => {
+            Layout::Columns(columns) => {
                 // A NULL counts as one byte.
                 let values: usize = self.refs().map(|row| row.values().len()).sum();
                 let bytes = |(_, column): &Positioned| {
@@ -132,7 +128,7 @@ impl StoredRows {
     pub(crate) fn charged_bytes(&self) -> u64 {
         let bytes = match &self.0 {
             Layout::Packed(rows) => rows.as_bytes().len(),
-            Layout::Columns(columns, _) => columns.charged_bytes(),
+            Layout::Columns(columns) => columns.charged_bytes(),
         };
         bytes as u64 + ROW_BYTES * self.len() as u64
     }
@@ -141,7 +137,7 @@ impl StoredRows {
     pub(crate) fn hash_into(&self, hasher: &mut Xxh3Default) {
         match &self.0 {
             Layout::Packed(rows) => hasher.update(rows.as_bytes()),
-            Layout::Columns(columns, _) => hasher.update(&columns.hash().to_le_bytes()),
+            Layout::Columns(columns) => hasher.update(&columns.hash().to_le_bytes()),
         }
     }
 
@@ -200,17 +196,6 @@ impl<'a> FromIterator<StoredRow<'a>> for StoredRows {
 impl Default for StoredRows {
     fn default() -> Self {
         PackedRows::default().into()
-    }
-}
-
-impl Deref for StoredRows {
-    type Target = PackedRows;
-
-    fn deref(&self) -> &PackedRows {
-        match &self.0 {
-            Layout::Packed(rows) => rows,
-            Layout::Columns(_, copy) => copy.get_or_init(|| Box::new(self.refs().collect())),
-        }
     }
 }
 

@@ -200,13 +200,6 @@ impl Group {
         self.change_membership(change).await
     }
 
-    /// The healthy voter with the longest log.
-    #[doc(hidden)]
-    #[deprecated(since = "0.3.0", note = "internal to Unum")]
-    pub fn fitter(&self) -> Option<ReplicaId> {
-        self.healthy_followers().first().copied()
-    }
-
     /// The reachable, caught-up voters without an alarm that keeps them from leading, longest log first.
     #[doc(hidden)]
     pub fn healthy_followers(&self) -> Vec<ReplicaId> {

@@ -40,7 +40,3 @@ pub use store_ids::{Peers, wiped};
 
 /// The size limit of a peer message. It has room for one replication read (1 MiB) plus the largest entry.
 pub const REPLICA_MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
-
-// Aliases for the names used in earlier releases.
-#[doc(hidden)]
-pub use self::{BootstrapClient as FounderClient, BootstrapRequest as Founding, Destination as To};

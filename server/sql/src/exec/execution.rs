@@ -98,12 +98,6 @@ impl RowStream {
         self.tally.take(Columns { columns: batch.into_parts().1, rows }).map(Some)
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "results have no hints, so this returns `None`")]
-    pub fn into_hint(self) -> Option<String> {
-        None
-    }
-
     /// The number of bytes produced so far.
     pub fn bytes(&self) -> usize {
         self.tally.bytes

@@ -405,10 +405,6 @@ pub fn would_change(sql: &str) -> bool {
     CHANGES.contains(&first.as_str()) || (first == "SET" && words.next().is_some_and(|word| word == "CONFIG"))
 }
 
-// A compatibility alias for the name that earlier releases exported.
-#[doc(hidden)]
-pub use self::PlanKey as KeptUnder;
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;

@@ -36,7 +36,3 @@ pub mod tracking;
 pub mod unum;
 mod visibility;
 pub(crate) mod warnings;
-
-// A compatibility alias for the name that earlier releases exported.
-#[doc(hidden)]
-pub use self::read_context as view;

@@ -354,10 +354,6 @@ impl CloseHandle {
     }
 }
 
-// Aliases for the names that earlier releases used.
-#[doc(hidden)]
-pub use self::{Accepted as Came, CloseHandle as Ender, MEMBER_SLOTS as OF_MEMBERS};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -39,7 +39,3 @@ pub use bootstrap::serve_founder;
 pub use limits::PortRole;
 pub(crate) use server::serve_clients;
 pub use server::{Services, serve, serve_peers};
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use self::PortRole as Asks;

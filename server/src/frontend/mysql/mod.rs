@@ -118,7 +118,3 @@ async fn one(connection: Connection, services: &Services, stop: &CancellationTok
     let schema = guest.schema.take();
     Session::new((services, &open), wire, (host, shown, both), guest).run(schema, stop).await
 }
-
-// Aliases for the names that earlier releases used.
-#[doc(hidden)]
-pub use self::{Authenticator as Doorkeeper, error as failure};

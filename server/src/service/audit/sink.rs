@@ -88,7 +88,3 @@ impl Sink {
         }
     }
 }
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use AuditSink as Journal;

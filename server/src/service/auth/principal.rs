@@ -85,7 +85,3 @@ pub async fn speaks_for(group: &Group, who: &Principal, node: &NodeKey) -> Resul
     // Boxed to keep the future of every push small.
     Ok(Box::pin(granted(group, who, says)).await?)
 }
-
-// Aliases for the names that earlier releases used.
-#[doc(hidden)]
-pub use self::{AuthorizationError as Ungranted, Requester as Asker};

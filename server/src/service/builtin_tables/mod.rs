@@ -215,10 +215,6 @@ fn shown(value: &Value) -> String {
     format!("{text} of type {of}")
 }
 
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use self::is_permanent as stays;
-
 #[cfg(test)]
 mod tests {
     use unum_proto::model::{NodeDescription, NodeKey};

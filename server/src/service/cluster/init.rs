@@ -366,7 +366,3 @@ impl InitialMember {
         *self.0.promised.lock() = None;
     }
 }
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use self::InitialMember as Founder;

@@ -396,7 +396,3 @@ fn settings_by_key(rows: Vec<RecordBatch>, value: &str) -> Result<Vec<Assignment
     };
     Ok(by_key.into_iter().map(assignment).collect())
 }
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use self::CommittedChange as Made;

@@ -186,10 +186,6 @@ impl<'a> AttemptLog<'a> {
     }
 }
 
-// Aliases for the names that earlier releases used.
-#[doc(hidden)]
-pub use self::{AttemptLog as Tries, replica_settings as own};
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;

@@ -20,7 +20,3 @@ pub struct LocalReplica {
     /// Checks that the replicas' settings are compatible with each other.
     pub go_together: ClusterValidator,
 }
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use self::LocalReplica as Own;

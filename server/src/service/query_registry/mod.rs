@@ -23,7 +23,3 @@ pub use self::handle::{QueryHandle, Request, SENDS_ROWS};
 pub use self::registry::{HistoryMark, Options, QueryRegistry, Tracked};
 pub use self::snapshots::{SnapshotError, Snapshots};
 pub use self::watches::{OpenWatch, TooManyWatches};
-
-// Aliases for the names that earlier releases used.
-#[doc(hidden)]
-pub use self::{AdmissionError as TooMany, QueryRegistry as QueryLog};

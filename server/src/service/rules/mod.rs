@@ -12,11 +12,6 @@ mod urgent;
 
 pub(super) use self::urgent::RULE as URGENT_RULE;
 
-/// The settings of [`start`].
-pub mod alertmanager {
-    pub use crate::service::alerts::AlertmanagerSection as Settings;
-}
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,19 +32,6 @@ use crate::service::rollout::Rounds;
 
 /// How often to poll for changes to the leader and the findings.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Starts the evaluation of rules, and the delivery of alerts to Alertmanager.
-#[deprecated(since = "0.3.0", note = "`Replica::start` runs rules, and supports all alert destinations")]
-pub fn start(
-    tasks: &TaskGroup,
-    group: &Group,
-    queries: Arc<QueryService>,
-    history: HistoryService,
-    alertmanager: watch::Receiver<alertmanager::Settings>,
-) {
-    start_evaluation(tasks, group, queries, history, Rounds::default());
-    tasks.spawn("alerts", alerts::run(group.clone(), PeerMonitor::default(), None, alertmanager));
-}
 
 /// Starts the tasks, which run as long as the replica.
 pub(crate) fn start_evaluation(

@@ -6,7 +6,6 @@
 //!
 //! Each format has a submodule that parses files and serializes values.
 
-mod deprecated;
 mod directives;
 mod encoding;
 mod ini;
@@ -26,8 +25,6 @@ use unum_host::{Contents, Program, SharedFile};
 use unum_proto::model::ConfigOutcome;
 use unum_sdk::config::ConfigEntry;
 
-#[allow(deprecated)]
-pub use self::deprecated::Former;
 use self::directives::Syntax;
 pub(crate) use self::directives::{redis_directives, redis_name, redis_quoted};
 use self::encoding::Encoded;

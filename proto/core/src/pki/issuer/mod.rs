@@ -36,7 +36,3 @@ impl IssuerKind {
         }
     }
 }
-
-// Aliases for names that earlier releases exported.
-#[doc(hidden)]
-pub use self::{BACKDATE as HOLDS_BEFORE, IssuerKind as SignsFor};

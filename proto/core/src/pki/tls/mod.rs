@@ -340,7 +340,3 @@ impl PeerTrust {
         self.certificates.refuse_revoked(&self.presented)
     }
 }
-
-// Aliases for names that earlier releases exported.
-#[doc(hidden)]
-pub use self::{BACKDATE as HOLDS_BEFORE, IdentityMap as Naming, PresentedCertificate as Shown};

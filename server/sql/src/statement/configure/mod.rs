@@ -141,10 +141,6 @@ pub(super) fn parsed(sql: &str) -> Result<Ast, Error> {
     Ok(Parser::parse_sql(&UnumDialect, sql)?.remove(0))
 }
 
-// Compatibility aliases for the names that earlier releases exported.
-#[doc(hidden)]
-pub use self::{ConfigOperation as What, NodeSelector as Chosen};
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;

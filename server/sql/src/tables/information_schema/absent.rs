@@ -364,7 +364,3 @@ pub static USER_PRIVILEGES: SystemTable = absent(
         ("IS_GRANTABLE", Text, AS_MYSQL),
     ],
 );
-
-// A compatibility alias for the path that the `VIEWS` table had in earlier releases.
-#[doc(hidden)]
-pub use super::views::TABLE as VIEWS;

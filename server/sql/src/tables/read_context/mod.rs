@@ -357,7 +357,3 @@ impl ReadContext {
         })
     }
 }
-
-// A compatibility alias for the name that earlier releases exported.
-#[doc(hidden)]
-pub use self::ReadContext as View;

@@ -338,7 +338,3 @@ fn bytes(table: &TableSnapshot) -> u64 {
     let values = table.rows.iter().flatten().map(|value| value.bytes() as u64).sum::<u64>();
     values + ROW_BYTES * table.rows.len() as u64
 }
-
-// Alias for the name that earlier releases used.
-#[doc(hidden)]
-pub use self::NodeReservation as OnTheirWay;
