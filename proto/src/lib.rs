@@ -1,5 +1,7 @@
 //! Types and protocols shared by Unum's server and clients.
 //!
+//! **Internal to Unum; no stability guarantee.** Depend on `unum-client` or `unum-node` instead.
+//!
 //! - [`wire`]: code generated from `proto/unum/v1/*.proto`, for use only in model conversions, transports and server
 //!   frontends.
 //! - [`model`]: validated types, which all code behind those boundaries uses instead of wire types.
@@ -7,6 +9,30 @@
 //! - [`pki`]: mutual TLS, certificate issuance, enrollment, signed tokens and sealed secrets.
 //! - [`schemas`]: the schemas of the tables that sources publish.
 //!
-//! This crate does not depend on the Raft, storage or SQL layers. It enables rustls's `ring` provider.
+//! # Features
+//!
+//! - `full` (default): the whole API. Without it, the crate has only what a publisher needs. Enables `ring`.
+//! - `ring`, `aws-lc-rs`: the TLS provider; `aws-lc-rs` overrides `ring`. With neither, TLS uses the default provider
+//!   that the program has installed. This crate never installs one.
 
-pub use unum_proto_core::*;
+#![warn(missing_docs)]
+
+#[doc(hidden)]
+pub mod fallback;
+#[doc(hidden)]
+pub mod io_error;
+pub mod model;
+pub mod net;
+#[doc(hidden)]
+pub mod owner_only;
+pub mod pki;
+pub mod schemas;
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub mod stored;
+#[cfg(feature = "full")]
+#[doc(hidden)]
+pub mod syntax_error;
+#[doc(hidden)]
+pub mod thread;
+pub mod wire;

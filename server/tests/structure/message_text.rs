@@ -41,7 +41,7 @@ const SKIPPED: [&str; 9] =
 const ALLOWED: &[&str] = &[
     // Texts of earlier releases: one module for each language.
     "client/python/src/unum_client/_diagnostic.py",
-    "proto/core/src/fallback.rs",
+    "proto/src/fallback.rs",
     "server/console/src/lib/fallback.ts",
     // Logs and errors of databases and their drivers.
     "client/agent/src/engines/mysql/remedies.rs",
@@ -70,7 +70,7 @@ const ALLOWED: &[&str] = &[
     "client/agent/src/runtime/manifest.rs",
     "client/sdk/src/transport/status.rs",
     "client/src/bin/unum/history.rs",
-    "proto/core/src/syntax_error.rs",
+    "proto/src/syntax_error.rs",
     "server/sql/src/error_messages.rs",
     "server/sql/src/hints/statement.rs",
     "server/sql/src/plan/errors.rs",

@@ -15,7 +15,7 @@ fn names() -> impl Iterator<Item = &'static str> {
 /// is rejected, or its rows join those of hosts, databases or replicas.
 ///
 /// ```
-/// # use unum_proto_core::schemas::is_built_in;
+/// # use unum_proto::schemas::is_built_in;
 /// assert!(["transactions", "node_info", "config", "nodes", "cluster_queues"].into_iter().all(is_built_in));
 /// assert!(!is_built_in("queues"));
 /// ```
@@ -31,7 +31,7 @@ mod tests {
 
     #[test]
     fn python_package_lists_the_same_names() {
-        let python = include_str!("../../../../client/python/src/unum_client/_built_in_tables.py");
+        let python = include_str!("../../../client/python/src/unum_client/_built_in_tables.py");
         let listed = python.lines().filter_map(|line| line.strip_prefix("    \"")?.strip_suffix("\","));
         assert_eq!(listed.collect::<BTreeSet<_>>(), names().collect::<BTreeSet<_>>());
         assert!(python.contains(&format!("startswith({CLUSTER_PREFIX:?})")));

@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 use prost::Message;
 use protox::prost_reflect::prost_types::FileDescriptorSet;
 
+/// The directory of the `.proto` files.
+const ROOT: &str = "proto";
+
 /// The files that `unum-node` needs.
 const PUBLISHER_FILES: [&str; 8] = ["access", "admin", "config", "data", "ingest", "live_query", "query", "sessions"];
 
@@ -12,17 +15,15 @@ const PUBLISHER_FILES: [&str; 8] = ["access", "admin", "config", "data", "ingest
 const OTHER_FILES: [&str; 7] = ["collectors", "export", "founding", "history", "replica", "upgrade", "watch"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // `cargo package` copies the files through the symbolic link `proto`, which a checkout on Windows may lack.
-    let root = if Path::new("proto").is_dir() { "proto" } else { "../proto" };
     let is_full = cfg!(feature = "full");
     let mut names = PUBLISHER_FILES.to_vec();
     if is_full {
         names.extend(OTHER_FILES);
         names.sort_unstable();
     }
-    let descriptors = protox::compile(names.iter().map(|name| format!("unum/v1/{name}.proto")), [root])?;
+    let descriptors = protox::compile(names.iter().map(|name| format!("unum/v1/{name}.proto")), [ROOT])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    track(&descriptors, root, &out)?;
+    track(&descriptors, &out)?;
     std::fs::write(out.join("unum_descriptor.bin"), descriptors.encode_to_vec())?;
     tonic_prost_build::configure()
         .build_server(is_full)
@@ -35,20 +36,20 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     if is_full {
         let stored =
             ["catalog", "history", "rollouts", "rules", "services"].map(|name| format!("unum/storage/{name}.proto"));
-        let descriptors = protox::compile(stored, [root])?;
-        track(&descriptors, root, &out)?;
+        let descriptors = protox::compile(stored, [ROOT])?;
+        track(&descriptors, &out)?;
         tonic_prost_build::configure().compile_fds(descriptors)?;
     }
     Ok(())
 }
 
 /// Reruns this script when one of the compiled files changes. `.ci/freshness` compares them with the copies.
-fn track(descriptors: &FileDescriptorSet, root: &str, out: &Path) -> std::io::Result<()> {
+fn track(descriptors: &FileDescriptorSet, out: &Path) -> std::io::Result<()> {
     for name in descriptors.file.iter().map(|file| file.name()).filter(|name| name.starts_with("unum/")) {
-        println!("cargo:rerun-if-changed={root}/{name}");
+        println!("cargo:rerun-if-changed={ROOT}/{name}");
         let copy = out.join("sources").join(name);
         std::fs::create_dir_all(copy.parent().unwrap_or(out))?;
-        std::fs::write(copy, std::fs::read(Path::new(root).join(name))?)?;
+        std::fs::write(copy, std::fs::read(Path::new(ROOT).join(name))?)?;
     }
     Ok(())
 }

@@ -218,7 +218,7 @@ impl NodeKey {
     /// Parses a node type and a node ID.
     ///
     /// ```
-    /// # use unum_proto_core::model::NodeKey;
+    /// # use unum_proto::model::NodeKey;
     /// assert_eq!(NodeKey::parse("tikv", "tikv_1").unwrap().to_string(), "tikv/tikv_1");
     /// assert!(NodeKey::parse("TiKV", "1").unwrap_err().to_string().contains("\"TiKV\""));
     /// ```

@@ -78,7 +78,6 @@ kinds! {
 /// Defines a table's column list and row constructor, with one line per column.
 ///
 /// ```
-/// # use unum_proto_core as unum_proto;
 /// unum_proto::typed_rows! {
 ///     /// The queues of a host.
 ///     pub const COLUMNS;
