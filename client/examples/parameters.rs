@@ -12,13 +12,13 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(endpoints.split(',')).await?;
     // Values are never parsed as SQL, so they need no escaping.
     let sql = "SELECT node_id FROM cluster_backlog WHERE node_type = ? AND depth > ?";
-    match client.execute(sql, ["tikv".into(), 0.1.into()]).await {
+    match client.query_with(sql, ["tikv".into(), 0.1.into()]).await {
         Ok(result) => {
             for row in result.rows() {
                 println!("{} has a backlog", row.get::<String>("node_id")?);
             }
         }
-        Err(failure) if failure.code == ErrorCode::UnknownTable => println!("no node has pushed a backlog yet"),
+        Err(failure) if failure.code() == ErrorCode::UnknownTable => println!("no node has pushed a backlog yet"),
         Err(failure) => return Err(failure.into()),
     }
     Ok(())

@@ -12,7 +12,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(endpoints.split(',')).await?;
     let mut watch = client.watch("SELECT id, status FROM nodes").await?;
     loop {
-        match watch.next().await.map_err(Error::from) {
+        match watch.next().await {
             Ok(batch) => {
                 for (count, row) in batch.changes() {
                     println!("{count:+} {} is {}", row.get::<String>("id")?, row.get::<String>("status")?);

@@ -57,11 +57,11 @@ pub use unum_host::{
 };
 pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue, SettingsOrigin, TableOptions};
 pub use unum_sdk::{
-    Ack, Address, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
+    Ack, Address, BackupOptions, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
     ColumnName, ColumnTypes, Consistency, DataType, Diagnostic, DiagnosticCode, DiagnosticLevel, Enrollee,
     EnrollmentScope, EnrolmentToken, Error, ErrorCode, FeatureLevel, Follower, Found, FromValue, Invalid,
     IssuedCertificate, Kept, LiveResult, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, OwnInstance,
-    Part, PendingResult, Publisher, QueryError, QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName,
+    Part, PendingResult, Publisher, QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName,
     TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export,
     keep_renewed, keep_up, kill, state_directory, to_value,
 };

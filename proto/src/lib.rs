@@ -18,8 +18,6 @@
 #![warn(missing_docs)]
 
 #[doc(hidden)]
-pub mod fallback;
-#[doc(hidden)]
 pub mod io_error;
 pub mod model;
 pub mod net;
@@ -30,7 +28,8 @@ pub mod schemas;
 #[cfg(feature = "full")]
 #[doc(hidden)]
 pub mod stored;
-#[cfg(feature = "full")]
+#[doc(hidden)]
+pub mod stored_text;
 #[doc(hidden)]
 pub mod syntax_error;
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use unum_client::{Address, Change};
+use unum_client::{BackupOptions, Address, Change};
 
 use super::trial::{Trial, case};
 use crate::checker::{Verdict, check};
@@ -111,7 +111,7 @@ async fn fork(seed: u64) -> anyhow::Result<bool> {
     for id in [2, 3] {
         ensure!(read_counter(&cluster.client(id)?, "a").await? == 0, "{BROKEN}: replica {id} changed its history");
     }
-    let (rescued, _) = cluster.client(1)?.backup(true, Vec::new()).await?;
+    let (rescued, _) = cluster.client(1)?.backup(BackupOptions::default().stale(true), Vec::new()).await?;
     ensure!(rescued.revision >= last_committed, "revision {last_committed} is not in the backup: {rescued:?}");
     Ok(lost_term == new_term)
 }

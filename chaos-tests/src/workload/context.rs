@@ -135,7 +135,7 @@ pub(super) fn failed(recorder: &Recorder, error: &Error) -> Outcome {
     match error {
         Error::OutcomeUnknown { .. } => Outcome::Unknown { why },
         Error::Protocol(_) => Outcome::Nonsense { what: why },
-        Error::Refused(_) | Error::NameHeld(_) | Error::NotPermitted(_) => {
+        Error::Statement(_) | Error::Refused(_) | Error::NameHeld(_) | Error::NotPermitted(_) => {
             Outcome::Refused { end_us: recorder.now_us(), why }
         }
         // These errors mean that the operation had no effect. An unexpected `OtherCluster` still fails the run, because

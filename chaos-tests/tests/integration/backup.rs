@@ -6,6 +6,7 @@ use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Process, Setup, binary, run, until};
 use unum_chaos_tests::harness::query::{last_change, reaches};
+use unum_client::BackupOptions;
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
 
 fn unumd(args: &[&str]) -> anyhow::Result<Finished> {
@@ -129,7 +130,7 @@ async fn restored_cluster_holds_a_configuration_change_until_it_is_resumed() -> 
 async fn restored_cluster_still_requires_authentication() -> anyhow::Result<()> {
     let mut cluster = Cluster::prepare_with(Setup { certificates: true, ..Setup::plain(1, "") })?;
     cluster.start_all().await?;
-    let (header, backup) = cluster.client(1)?.backup(false, Vec::new()).await?;
+    let (header, backup) = cluster.client(1)?.backup(BackupOptions::default(), Vec::new()).await?;
     assert!(header.is_secured, "{header:?}");
     let (file, to) = (cluster.dir().join("backup"), cluster.dir().join("new"));
     std::fs::write(&file, backup)?;
@@ -224,7 +225,7 @@ async fn replicas_that_rejoin_a_restored_cluster_get_their_settings() -> anyhow:
     client.query("SET CONFIG unum sql.queries_max = 300 WAIT 30s").await?;
     let [file, first, second] =
         ["backup", "first", "second"].map(|name| cluster.dir().join(name).display().to_string());
-    let (header, _) = client.backup(false, std::fs::File::create(&file)?).await?;
+    let (header, _) = client.backup(BackupOptions::default(), std::fs::File::create(&file)?).await?;
     (1..=2).try_for_each(|id| cluster.kill(id))?;
 
     let members = format!("1={}", cluster.member(1).peer_addr);
@@ -280,7 +281,7 @@ async fn restoring_a_role_does_not_enable_authentication() -> anyhow::Result<()>
     client.query("CREATE ROLE auditors").await?;
     publisher(&client, "a").push(counter(1)).await?;
     let [file, to] = ["backup", "new"].map(|name| cluster.dir().join(name).display().to_string());
-    std::fs::write(&file, client.backup(false, Vec::new()).await?.1)?;
+    std::fs::write(&file, client.backup(BackupOptions::default(), Vec::new()).await?.1)?;
     cluster.kill(1)?;
 
     let members = cluster.initial_cluster();
@@ -294,7 +295,7 @@ async fn restoring_a_role_does_not_enable_authentication() -> anyhow::Result<()>
 async fn restore_in_place_of_one_member_raises_an_alarm_and_leaves_the_original_running() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let [file, dir] = ["backup", "restored"].map(|name| cluster.dir().join(name).display().to_string());
-    cluster.client(1)?.backup(false, std::fs::File::create(&file)?).await?;
+    cluster.client(1)?.backup(BackupOptions::default(), std::fs::File::create(&file)?).await?;
     cluster.stop(3)?;
     let members = format!("3={}", cluster.member(3).peer_addr);
     let restored = unumd(&["restore", &file, "--id", "3", "--data-dir", &dir, "--initial-cluster", &members])?;

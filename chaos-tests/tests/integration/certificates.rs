@@ -11,7 +11,7 @@ use tonic::{Code, Status};
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, Process, Setup, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::proxy::{self, Pipe};
-use unum_client::{Certificates, Client, Error};
+use unum_client::{BackupOptions, Certificates, Client, Error};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::replica_client::ReplicaClient;
 use unum_proto::wire::{PromisedRequest, RaftMessage};
@@ -239,7 +239,7 @@ async fn password_leaks(certificates: bool) -> anyhow::Result<Vec<&'static str>>
     until("the second password is applied", async || is_applied(PASSWORDS[1]).await).await?;
 
     let backup = cluster.dir().join("unum.backup");
-    client.backup(false, std::fs::File::create(&backup)?).await?;
+    client.backup(BackupOptions::default(), std::fs::File::create(&backup)?).await?;
     let mut seen = Vec::new();
     for password in PASSWORDS.map(str::as_bytes) {
         let wire = wire.lock().expect("the lock is not poisoned");

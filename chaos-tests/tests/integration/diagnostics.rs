@@ -52,9 +52,9 @@ async fn errors_have_the_same_code_over_grpc_and_http() -> Result<()> {
         ("INSERT INTO t VALUES (1)", "read_only", None),
         ("KILL 123456789", "not_found", None),
     ] {
-        let failure = client.execute(sql, []).await.unwrap_err();
-        assert_eq!((failure.diagnostic.code.as_str(), failure.diagnostic.position), (code, position), "{sql}");
-        assert_eq!(failure.diagnostic.message, failure.to_string());
+        let failure = client.query(sql).await.unwrap_err();
+        assert_eq!((failure.diagnostic().code.as_str(), failure.diagnostic().position), (code, position), "{sql}");
+        assert_eq!(failure.diagnostic().message, failure.to_string());
         let problem = http.send("POST /v1/query", sql)?.json()?;
         assert_eq!(problem["diagnostic"]["code"], code, "{problem}");
         assert_eq!(problem["diagnostic"]["position"], json!(position), "{problem}");
@@ -100,7 +100,7 @@ column) of a syntax error, and the `node` and `table` that it concerns.
 |---|---|---|
 | HTTP | `diagnostic` in the problem document | `diagnostics` beside the `warnings` of a JSON result or a watch event, if it has any |
 | gRPC statements | The metadata `unum-diagnostic-bin` | `QueryFooter.diagnostics` |
-| Rust | `QueryError::diagnostic` | `QueryResult::diagnostics` |
+| Rust | `Error::diagnostic` | `QueryResult::diagnostics` |
 | Python | `Error.diagnostic` | `Result.diagnostics` and `Batch.diagnostics` |
 | MCP | None | `warning_codes` |
 | Sources | `code` in [`source_problems`](TABLES.md#source_problems) | The same |

@@ -98,7 +98,7 @@ async fn until_states(client: &Client, change: u64, expected: &[&str]) -> anyhow
 
 async fn refusal(client: &Client, sql: &str) -> String {
     match client.query(sql).await {
-        Err(Error::Refused(why)) => why,
+        Err(Error::Statement(failure)) => failure.message,
         other => panic!("{sql}: expected a refusal, got {other:?}"),
     }
 }

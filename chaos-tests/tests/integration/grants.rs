@@ -5,7 +5,7 @@ use std::time::Duration;
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, until};
 use unum_chaos_tests::harness::{assert_denied, assert_fails};
-use unum_client::{Change, Client, DataType, Error, NodeKey, Table};
+use unum_client::{BackupOptions, Change, Client, DataType, Error, NodeKey, Table};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -38,7 +38,7 @@ async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
         for sql in ["SELECT 1", read, "SHOW TABLES", "KILL 1", "SET CONFIG ALL log.level = 'info'"] {
             assert_denied(sql, ann.query(sql).await);
         }
-        assert_denied("a backup", ann.backup(false, Vec::new()).await.map(drop));
+        assert_denied("a backup", ann.backup(BackupOptions::default(), Vec::new()).await.map(drop));
     }
     all(&root, &["CREATE USER ann", "GRANT reader TO ann"]).await?;
     for replica in 1..=3 {
@@ -63,12 +63,12 @@ async fn grants_and_revocations_apply_at_every_replica() -> anyhow::Result<()> {
             "SET ROLE admin",
         ] {
             let answer = ann.query(sql).await;
-            assert!(matches!(answer, Err(Error::NotPermitted(_) | Error::Refused(_))), "{sql}: {answer:?}");
+            assert!(matches!(answer, Err(Error::NotPermitted(_) | Error::Statement(_))), "{sql}: {answer:?}");
         }
         assert_denied("a member", ann.change(Change::RemoveMember { id: 3.into(), force: true }).await);
         assert_denied("the leader", ann.change(Change::TransferLeader { to: None }).await);
         assert_denied("a node", ann.change(Change::RemoveNode { node: node.clone() }).await);
-        assert_denied("a backup", ann.backup(true, Vec::new()).await.map(drop));
+        assert_denied("a backup", ann.backup(BackupOptions::default().stale(true), Vec::new()).await.map(drop));
         assert_denied("a push", publisher(&ann, "a").push(counter(8)).await.map(drop));
     }
 

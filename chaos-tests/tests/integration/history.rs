@@ -104,7 +104,7 @@ async fn blocks_expire_by_size_and_age_unless_pinned() -> anyhow::Result<()> {
         .await?;
     until("its files are deleted", async || (files(&cluster, 1).len() == 2).then_some(())).await?;
     model.verify(&cluster, 1, [2, 60, 121]).await?;
-    assert!(matches!(as_of(&client, 61).await, Err(Error::Refused(_))));
+    assert!(matches!(as_of(&client, 61).await, Err(Error::Statement(_))));
     let refused = client.query("CREATE BASELINE more FROM SAMPLE 1 TO SAMPLE 9").await.unwrap_err();
     assert!(refused.to_string().contains("ALTER HISTORY SIZE"), "{refused}");
 
@@ -136,14 +136,14 @@ async fn dropped_data_stays_in_history_until_purged() -> anyhow::Result<()> {
     let before = [1, 2].map(|replica| disk_bytes(&cluster, replica));
     client.query("PURGE HISTORY OF cluster_payload").await?;
     for (replica, before) in (1..).zip(before) {
-        assert!(matches!(cluster.client(replica)?.query(past).await, Err(Error::Refused(_))));
+        assert!(matches!(cluster.client(replica)?.query(past).await, Err(Error::Statement(_))));
         let has_shrunk = async || (disk_bytes(&cluster, replica) + PAYLOAD_BYTES as u64 / 2 < before).then_some(());
         until("the files are rewritten", has_shrunk).await?;
     }
     client.query("ALTER HISTORY EXCLUDE cluster_counter").await?;
     model.sample(1).await?;
     assert_eq!(client.query("SELECT * FROM cluster_counter AS OF SAMPLE 2").await?.row_count(), 1);
-    assert!(matches!(client.query("SELECT * FROM cluster_counter AS OF SAMPLE 3").await, Err(Error::Refused(_))));
+    assert!(matches!(client.query("SELECT * FROM cluster_counter AS OF SAMPLE 3").await, Err(Error::Statement(_))));
     model.verify(&cluster, 2, 1..=3).await
 }
 
@@ -179,7 +179,7 @@ async fn samples_are_lost_only_when_no_member_has_them() -> anyhow::Result<()> {
     cluster.start_all().await?;
     until("the samples are lost", async || samples_where(&client, "is_lost").await.ok().filter(|ids| *ids == [1, 2]))
         .await?;
-    assert!(matches!(as_of(&client, 2).await, Err(Error::Refused(_))));
+    assert!(matches!(as_of(&client, 2).await, Err(Error::Statement(_))));
     model.sample(1).await?;
     model.verify(&cluster, 2, [3]).await
 }

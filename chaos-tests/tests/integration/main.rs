@@ -63,6 +63,5 @@ mod slow_link;
 mod slt;
 mod statements;
 mod status_ports;
-mod upgrade;
 mod watch;
 mod webhooks;

@@ -33,10 +33,10 @@ async fn query_is_killed_from_any_replica_and_on_disconnect() -> anyhow::Result<
     assert!(users.contains(&"dba".to_owned()), "{users:?}");
     at_2.query(&format!("KILL QUERY {id}")).await?;
     let error = hostile.await?.err();
-    assert!(matches!(&error, Some(Error::Refused(why)) if why.contains("was killed")), "{error:?}");
+    assert!(matches!(&error, Some(Error::Statement(why)) if why.message.contains("was killed")), "{error:?}");
     until("the killed query has ended", async || hostile_id(&at_1).await.is_none().then_some(())).await?;
     let error = at_2.query(&format!("KILL QUERY {id}")).await.err();
-    assert!(matches!(&error, Some(Error::Refused(why)) if why.contains("no running query has ID")), "{error:?}");
+    assert!(matches!(&error, Some(Error::Statement(why)) if why.message.contains("no running query has ID")), "{error:?}");
 
     let hostile = run(&at_1);
     until("the query runs", async || hostile_id(&at_1).await).await?;
@@ -148,7 +148,7 @@ async fn endless_joins_do_not_starve_other_queries() -> anyhow::Result<()> {
         }
         for query in endless {
             let error = query.await?.err();
-            assert!(matches!(&error, Some(Error::Refused(why)) if why.contains("was killed")), "{error:?}");
+            assert!(matches!(&error, Some(Error::Statement(why)) if why.message.contains("was killed")), "{error:?}");
         }
         let left = "SELECT count(*) AS n FROM information_schema.processlist";
         until("the queries have also stopped on the server", async || number(&client, left).await.filter(|n| *n == 1))
@@ -234,7 +234,8 @@ async fn long_error_is_shortened_instead_of_breaking_the_connection() -> anyhow:
         let problem = Http::new(&cluster.member(1).http_addr).send("POST /v1/query", &sql)?.json()?;
         let whole = problem["detail"].as_str().unwrap();
         let result = client.query(&sql).await;
-        let Err(Error::Refused(message)) = &result else { panic!("{result:?}") };
+        let Err(Error::Statement(failure)) = &result else { panic!("{result:?}") };
+let message = &failure.message;
         let (head, tail) = message.split_once(" … ").unwrap();
         assert!(head.contains("unknown column") && whole.starts_with(head), "{message}");
         assert!(!tail.is_empty() && whole.ends_with(tail), "{message}");

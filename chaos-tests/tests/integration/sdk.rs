@@ -22,12 +22,12 @@ async fn sdk_errors_carry_error_codes() -> anyhow::Result<()> {
         ("SELECT * FROM information_schema.columns", ErrorCode::LimitExceeded),
         (&format!("SELECT '{}'", "x".repeat(2 << 20)), ErrorCode::LimitExceeded),
     ] {
-        let failure = client.execute(sql, []).await.unwrap_err();
-        assert_eq!(failure.code, code, "{failure}");
-        assert!(matches!(client.query(sql).await, Err(Error::Refused(message)) if message == failure.to_string()));
+        let failure = client.query(sql).await.unwrap_err();
+        assert_eq!(failure.code(), code, "{failure}");
+        assert!(matches!(failure, Error::Statement(_)), "{failure:?}");
     }
-    let failure = client.execute("SELECT LENGTH(?)", ["x".repeat(1_100_000).into()]).await.unwrap_err();
-    assert!(failure.code == ErrorCode::LimitExceeded && failure.to_string().contains("1048576"), "{failure}");
+    let failure = client.query_with("SELECT LENGTH(?)", ["x".repeat(1_100_000).into()]).await.unwrap_err();
+    assert!(failure.code() == ErrorCode::LimitExceeded && failure.to_string().contains("1048576"), "{failure}");
 
     let kill = until("the query is killed", async || {
         let running =
@@ -35,12 +35,12 @@ async fn sdk_errors_carry_error_codes() -> anyhow::Result<()> {
         let id: u64 = running.rows().next()?.get("id").ok()?;
         client.query(&format!("KILL QUERY {id}")).await.ok()
     });
-    let (slept, killed) = tokio::join!(client.execute("SELECT SLEEP(60)", []), kill);
+    let (slept, killed) = tokio::join!(client.query("SELECT SLEEP(60)"), kill);
     killed?;
-    assert_eq!(slept.unwrap_err().code, ErrorCode::Killed);
+    assert_eq!(slept.unwrap_err().code(), ErrorCode::Killed);
 
     client.query("SET max_execution_time = 50").await?;
-    assert_eq!(client.execute("SELECT SLEEP(60)", []).await.unwrap_err().code, ErrorCode::Timeout);
+    assert_eq!(client.query("SELECT SLEEP(60)").await.unwrap_err().code(), ErrorCode::Timeout);
     Ok(())
 }
 

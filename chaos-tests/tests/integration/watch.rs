@@ -14,7 +14,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary,
 use unum_chaos_tests::harness::http::{Body, Http, Response};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_chaos_tests::violation::Violation;
-use unum_client::{Client, DataType, Error, ErrorCode, QueryError, Table, TableSnapshot, Watch, WatchBatch};
+use unum_client::{Client, DataType, Error, ErrorCode, Table, TableSnapshot, Watch, WatchBatch};
 
 const FAST: Duration = Duration::from_millis(100);
 const COUNTER: &str = "SELECT value FROM cluster_counter";
@@ -56,7 +56,7 @@ impl Watcher {
     }
 
     /// Applies batches until the watch fails.
-    async fn failure(&mut self) -> Result<QueryError> {
+    async fn failure(&mut self) -> Result<Error> {
         let failure = async {
             loop {
                 match self.watch.next().await {
@@ -250,7 +250,7 @@ async fn a_replica_without_a_quorum_ends_its_watches() -> Result<()> {
     cluster.signal(2, "STOP")?;
     cluster.signal(3, "STOP")?;
     let failure = watcher.failure().await?;
-    assert!(matches!(failure.error, Error::Deadline { .. }), "{failure}");
+    assert!(matches!(failure, Error::Deadline { .. }), "{failure}");
     assert_eq!(events.failure().await?["status"], 503);
 
     cluster.signal(2, "CONT")?;
@@ -331,7 +331,7 @@ async fn lost_access_ends_an_idle_watch() -> Result<()> {
 
         let revoked_at = root.query(statement).await?.revision;
         let failure = watcher.failure().await?;
-        assert_eq!(failure.code, ErrorCode::PermissionDenied, "{statement}: {failure}");
+        assert_eq!(failure.code(), ErrorCode::PermissionDenied, "{statement}: {failure}");
         // Only password logins are guaranteed no batch after the revocation. With a revoked certificate, the connection
         // closes within about two seconds.
         assert!(!has_password || watcher.revision < revoked_at, "{statement}: a batch at {}", watcher.revision);
@@ -356,8 +356,8 @@ async fn a_schema_change_ends_only_the_watches_whose_columns_change() -> Result<
     let revision = node.push(vec![wider.row([2.into(), "jobs".into()]).snapshot()]).await?.revision;
     named.expect(revision, &[(2, 1)]).await?;
     viewed.expect(revision, &[(2, 1)]).await?;
-    assert_eq!(all.failure().await?.code, ErrorCode::SchemaChanged);
-    assert_eq!(all.failure().await?.code, ErrorCode::SchemaChanged, "resuming must notice it, too");
+    assert_eq!(all.failure().await?.code(), ErrorCode::SchemaChanged);
+    assert_eq!(all.failure().await?.code(), ErrorCode::SchemaChanged, "resuming must notice it, too");
     assert_eq!(events.failure().await?["code"], 1412);
 
     client.query("CREATE SAMPLE").await?;
@@ -398,7 +398,7 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
         ("SELECT * FROM outer_view", "cannot read the history"),
     ] {
         let failure = client.watch(sql).await.unwrap_err();
-        assert!(matches!(&failure.error, Error::Refused(why) if why.contains(expected)), "{sql}: {failure}");
+        assert!(matches!(&failure, Error::Statement(why) if why.message.contains(expected)), "{sql}: {failure}");
     }
     client.watch("/* a */ (WITH changes AS (SELECT 1) SELECT * FROM changes)").await?;
     for interval in [Duration::ZERO, Duration::from_millis(99), Duration::from_secs(61), Duration::MAX] {
@@ -410,13 +410,13 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
     let mut bytes = Watcher::start(&client, "SELECT value, REPEAT('x', value * 2000) FROM cluster_counter").await?;
     node.push(numbers(&(0..=100).collect::<Vec<_>>())?).await?;
     for (failure, limit) in [(rows.failure().await?, "10000 rows"), (bytes.failure().await?, "8388608 bytes")] {
-        assert!(failure.code == ErrorCode::LimitExceeded && failure.to_string().contains(limit), "{failure}");
+        assert!(failure.code() == ErrorCode::LimitExceeded && failure.to_string().contains(limit), "{failure}");
     }
     let frugal = cluster.client(1)?;
     frugal.query("SET query_memory_bytes_max = 100000").await?;
     let text = "SELECT REPEAT('x', value * 100) FROM cluster_counter";
     frugal.query(text).await?;
-    assert_eq!(frugal.watch(text).await.unwrap_err().code, ErrorCode::LimitExceeded, "the held result is charged");
+    assert_eq!(frugal.watch(text).await.unwrap_err().code(), ErrorCode::LimitExceeded, "the held result is charged");
 
     until_no_watch(&client).await?;
     let mut watches = futures::future::try_join_all((0..32).map(|_| client.watch(COUNTER))).await?;
@@ -426,10 +426,9 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
     watches.pop();
     client.watch(COUNTER).await?;
 
-    // Like an old replica, the peer port answers with UNIMPLEMENTED.
-    let old = Client::builder([cluster.member(1).peer_addr.clone()]).build()?;
-    for error in [old.watch(COUNTER).await.unwrap_err().error, old.history_blocks().await.unwrap_err()] {
-        assert!(matches!(&error, Error::Refused(why) if why.contains("the replica is too old")), "{error}");
+    let peer = Client::builder([cluster.member(1).peer_addr.clone()]).build()?;
+    for error in [peer.watch(COUNTER).await.unwrap_err(), peer.history_blocks().await.unwrap_err()] {
+        assert!(matches!(&error, Error::Refused(why) if why.contains("may be a peer port")), "{error}");
     }
     Ok(())
 }
@@ -449,7 +448,7 @@ async fn watches_are_listed_and_can_be_killed_from_any_replica() -> Result<()> {
     let mut idle = Watcher::start(&client, COUNTER).await?;
     idle.expect(revision, &[(0, 1)]).await?;
     other.query(&format!("KILL QUERY {}", find(&format!("info = '{COUNTER}'")).await?)).await?;
-    assert_eq!(idle.failure().await?.code, ErrorCode::Killed, "a killed watch must not fail over");
+    assert_eq!(idle.failure().await?.code(), ErrorCode::Killed, "a killed watch must not fail over");
 
     // A watch is throttled to a longer interval if its query takes most of the requested interval.
     let mut slow = Watcher::start(&client, "SELECT value, SLEEP(0.3 + value) FROM cluster_counter").await?;
@@ -457,7 +456,7 @@ async fn watches_are_listed_and_can_be_killed_from_any_replica() -> Result<()> {
     node.push(counter(600)).await?;
     find(&format!("id = {id} AND state = 'running'")).await?;
     other.query(&format!("KILL {id}")).await?;
-    assert_eq!(slow.failure().await?.code, ErrorCode::Killed);
+    assert_eq!(slow.failure().await?.code(), ErrorCode::Killed);
 
     let mut events = Events::open(&cluster, 3, "SELECT 'for events', 'mysql://root:hunter2@db'", "").await?;
     events.next().await?;

@@ -267,13 +267,9 @@ impl Runner {
         let Connection { publisher, lease, subscription, .. } = &mut self.connection;
         publisher.leave_out(errors.iter().map(|(table, why)| TableRefusal::stale(table, why)).collect());
         let pushed = publisher.push(snapshots).await;
-        // Replicas before 0.4.0 do not report a lost lease. Registering again displaces nobody.
-        let may_be_lost = matches!(pushed, Err(Error::Refused(_))) && publisher.feature_level() < FeatureLevel::V4;
-        if publisher.has_lost_lease() || may_be_lost {
+        if publisher.has_lost_lease() {
             // Only the holder of the lease may apply settings and report on them.
             (*lease, *subscription) = (Lease::Missing, None);
-        }
-        if publisher.has_lost_lease() {
             return Err(Error::NameHeld("the node was removed, or another publisher has taken its lease".into()));
         }
         let ack = pushed?;

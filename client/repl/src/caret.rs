@@ -1,7 +1,7 @@
 //! Shows where in a statement a syntax error is.
 
 use unum_host::terminal::is_command;
-use unum_sdk::{Error, QueryError};
+use unum_sdk::Error;
 
 use crate::secrets::may_contain_secret;
 
@@ -9,10 +9,10 @@ use crate::secrets::may_contain_secret;
 const CONTEXT_CHARS: usize = 34;
 
 /// Appends the failing line and a caret to a syntax error, unless the statement may contain a secret.
-pub(crate) fn add(failure: QueryError, sql: &str) -> Error {
-    match failure.diagnostic.position.and_then(|position| excerpt(position, sql)) {
+pub(crate) fn add(failure: Error, sql: &str) -> Error {
+    match failure.diagnostic().position.and_then(|position| excerpt(position, sql)) {
         Some(excerpt) => Error::Refused(format!("{failure}\n{excerpt}")),
-        None => failure.error,
+        None => failure,
     }
 }
 

@@ -104,7 +104,7 @@ impl<'a> Runner<'a> {
             return self.print_changes(watched, &statement.values, format).await;
         }
         let started = Instant::now();
-        let query = self.client.execute(&statement.sql, statement.values.iter().cloned());
+        let query = self.client.query_with(&statement.sql, statement.values.iter().cloned());
         let result = rollout::with_progress(self.client, &statement.sql, query).await;
         let mut result = result.map_err(|error| caret::add(error, &statement.sql))?;
         if statement.is_metadata {
@@ -186,7 +186,7 @@ impl<'a> Runner<'a> {
             Meta::Status => self.status().await?,
             Meta::Help => self.print_line(&meta::help())?,
             Meta::StatementHelp(topic) => {
-                // Released shells print their own help for any `\h`, even without a replica.
+                // Without a replica, print the shell's own help.
                 let text = help::statements(self.client, &topic).await.unwrap_or_else(|error| {
                     format!("{}\n\n{}", meta::help(), unum_host::terminal::shown(&error.to_string()))
                 });

@@ -2,10 +2,8 @@
 
 use std::time::UNIX_EPOCH;
 
-use unum_proto::fallback;
 use unum_sdk::{Diagnostic, DiagnosticCode, Error};
 
-use crate::counters::Counters;
 use crate::gaps::NOT_COLLECTED;
 use crate::model::{Caveat, Column, Gap, Range, Source, Status, Table};
 use crate::range::{Sample, Samples};
@@ -36,7 +34,6 @@ pub(crate) const NODE: &str = "CONCAT(node_type, '/', node_id)";
 
 pub(crate) struct Context<'a> {
     sql: &'a dyn Sql,
-    pub(crate) counters: Counters,
     /// Whether to read `source_problems`. Otherwise only the prose in `sources` is available.
     pub(crate) has_problem_rows: bool,
     pub(crate) nodes: &'a Nodes,
@@ -110,9 +107,7 @@ impl Caveat {
 async fn required(sql: &dyn Sql, query: &str) -> Result<Vec<Record>, Error> {
     sql.select(query).await.map(|rows| rows.records).map_err(|failure| match failure {
         Failure::Denied(message) => Error::NotPermitted(message),
-        Failure::Missing(_) => {
-            Error::Refused("this cluster has no history; upgrade its replicas and run `unum upgrade finalize`".into())
-        }
+        Failure::Missing => Error::Refused("this cluster has no history".into()),
         Failure::Failed(message) => Error::Refused(format!("cannot list the history samples: {message}")),
         Failure::Fatal(error) => error,
     })
@@ -221,10 +216,9 @@ impl<'a> Context<'a> {
         if reference == range {
             caveats.push(Caveat::no_data("Regressions", "there is no other range to compare with".into()));
         }
-        let (counters, nodes) = (Counters::detect(sql, &range).await?, &request.nodes);
+        let nodes = &request.nodes;
         let mut context = Self {
             sql,
-            counters,
             has_problem_rows: false,
             nodes,
             samples,
@@ -287,19 +281,14 @@ impl<'a> Context<'a> {
     /// Runs a query. Only a failure that would repeat for every query is an error.
     pub(crate) async fn run(&self, sql: String) -> Result<(Source, Vec<Record>), Error> {
         let result = self.sql.select(&sql).await.and_then(|rows| {
-            let absent = rows.warnings.iter().find(|warning| warning.code == DiagnosticCode::TableNotSampled);
-            match absent.filter(|_| rows.records.is_empty()) {
-                Some(warning) => Err(Failure::Missing(warning.to_string())),
-                None => Ok(rows),
-            }
+            let is_absent = rows.warnings.iter().any(|warning| warning.code == DiagnosticCode::TableNotSampled);
+            if is_absent && rows.records.is_empty() { Err(Failure::Missing) } else { Ok(rows) }
         });
         let (status, message, Rows { records, warnings }) = match result {
             Ok(rows) => (Status::Ok, None, rows),
             Err(Failure::Denied(message)) => (Status::Withheld, Some(message), Rows::default()),
-            Err(Failure::Missing(message)) => {
-                // Drop the server's remedy and position, which assume a misspelled name.
-                let cause = fallback::cause(&message);
-                (Status::NoData, Some(format!("{cause}; no node published it in these samples")), Rows::default())
+            Err(Failure::Missing) => {
+                (Status::NoData, Some("no node published this data in these samples".into()), Rows::default())
             }
             Err(Failure::Failed(message)) => (Status::Failed, Some(message), Rows::default()),
             Err(Failure::Fatal(error)) => return Err(error),

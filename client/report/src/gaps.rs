@@ -1,6 +1,6 @@
 //! What the first page could not check: missing results, and data that the databases do not provide.
 
-use unum_proto::fallback;
+use unum_proto::stored_text;
 use unum_sdk::{DiagnosticCode, Error};
 
 use crate::context::{Context, NODE};
@@ -64,7 +64,7 @@ LEFT JOIN ({earlier}) r ON r.node_type = c.node_type AND r.node_id = c.node_id W
 /// data that is never collected has no remedy.
 async fn unavailable_data(context: &Context<'_>, caveats: &mut Vec<Caveat>) -> Result<Vec<crate::Record>, Error> {
     let samples = context.ends();
-    let (read_only, text) = (DiagnosticCode::ReadOnlyAccount.as_str(), fallback::unavailable_data_sql());
+    let (read_only, text) = (DiagnosticCode::ReadOnlyAccount.as_str(), stored_text::unavailable_data_sql());
     let never = DiagnosticCode::NeverCollected.as_str();
     let of_texts = format!("SELECT {NODE} AS name, {text} AS unavailable FROM history.sources WHERE {samples}");
     let of_rows = format!(

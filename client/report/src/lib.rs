@@ -7,13 +7,12 @@
 //!
 //! [`diagnose`] runs only the analysis that finds incidents and their causes.
 //!
-//! No query's memory may grow with the range. Counters come from stored totals (`counters`, `scope`), and events are
+//! No query's memory may grow with the range. Counters come from stored totals (`scope`), and events are
 //! searched in `slices`. The server holds the left input of a join in memory, so the small input comes first.
 //!
 //! A query that is denied or fails marks its own table or check. It does not fail the report.
 
 mod context;
-mod counters;
 mod database_events;
 mod diagnosis;
 mod events;

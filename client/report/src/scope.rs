@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use unum_sdk::Error;
 
 use crate::context::{Context, NODE};
-use crate::counters::{Counters, STATEMENTS};
 use crate::model::{Range, Source, Status, Table};
 use crate::range::SLICE_INTERVALS;
 use crate::sql::quote_all;
@@ -51,7 +50,7 @@ impl Scope {
     /// describes a query that had no result.
     pub(crate) async fn find(context: &Context<'_>, candidates: &str) -> Result<Result<Self, Source>, Error> {
         let all = Self::all(&context.range, context.nodes);
-        if context.counters == Counters::Emulated || context.range.intervals() <= SLICE_INTERVALS {
+        if context.range.intervals() <= SLICE_INTERVALS {
             return Ok(Ok(all));
         }
         let sql = format!(
@@ -70,7 +69,7 @@ ORDER BY priority DESC, digest, weight DESC LIMIT {}",
         let sql = format!(
             "SELECT digest, SUM(LEAST(exec_count, last_sample_id - first_sample_id + 1)) AS increases
 FROM {} t WHERE {} GROUP BY digest",
-            context.counters.totals(STATEMENTS, &scope.range),
+            scope.range.call("totals", "statements_summary"),
             scope.condition()
         );
         let (source, sizes) = context.run(sql).await?;

@@ -30,7 +30,7 @@ pub enum Failure {
     /// The reader lacks a privilege.
     Denied(String),
     /// A table or column does not exist, because no node has published it.
-    Missing(String),
+    Missing,
     /// This query failed; others may succeed.
     Failed(String),
     /// No further query can succeed.
@@ -146,16 +146,11 @@ impl FromValue for Cell {
 #[async_trait]
 impl Sql for Client {
     async fn select(&self, sql: &str) -> Result<Rows, Failure> {
-        let result = self.execute(sql, []).await.map_err(|failure| match failure.code {
-            ErrorCode::PermissionDenied => Failure::Denied(match failure.error {
-                Error::NotPermitted(message) => message,
-                error => error.to_string(),
-            }),
-            ErrorCode::UnknownDatabase | ErrorCode::UnknownTable | ErrorCode::UnknownColumn => {
-                Failure::Missing(failure.to_string())
-            }
-            ErrorCode::Unreachable => Failure::Fatal(failure.error),
-            _ => Failure::Failed(failure.to_string()),
+        let result = self.query(sql).await.map_err(|error| match (error.code(), error) {
+            (_, Error::NotPermitted(message)) => Failure::Denied(message),
+            (ErrorCode::UnknownDatabase | ErrorCode::UnknownTable | ErrorCode::UnknownColumn, _) => Failure::Missing,
+            (ErrorCode::Unreachable, error) => Failure::Fatal(error),
+            (_, error) => Failure::Failed(error.to_string()),
         })?;
         let record = |row: unum_sdk::Row<'_>| {
             let names = result.schema.fields().iter().map(|field| field.name());

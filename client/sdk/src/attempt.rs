@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use unum_proto::model::DiagnosticCode;
+
 use crate::Error;
 
 /// The error message if no attempt was made.
@@ -21,8 +23,8 @@ pub(crate) enum Attempt {
     Retry(String),
     /// A replica of another cluster was reached, and did nothing.
     OtherCluster(String),
-    /// The replica runs a version without this request, and did nothing.
-    Unsupported(String),
+    /// Like `Retry`, for a statement whose failure has a code.
+    Unavailable { why: String, code: DiagnosticCode },
     /// The replica cannot write now and the request had no effect; try the others, and it again after the delay.
     Busy { why: String, retry_after: Duration },
     /// The replica is at a limit and the request had no effect; retry after the delay.
@@ -46,7 +48,7 @@ impl Attempt {
             Self::NotReached(why)
             | Self::Retry(why)
             | Self::OtherCluster(why)
-            | Self::Unsupported(why)
+            | Self::Unavailable { why, .. }
             | Self::Busy { why, .. }
             | Self::Overloaded { why, .. }
             | Self::Unknown(why)

@@ -2,12 +2,18 @@
 
 use std::time::Duration;
 
-use unum_proto::model::Invalid;
+use unum_proto::model::{Diagnostic, DiagnosticCode, Invalid};
 
-/// The error of an SDK call.
+use crate::ErrorCode;
+
+/// The error of an SDK call. [`Error::code`] and [`Error::diagnostic`] classify every variant.
 #[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
 pub enum Error {
-    /// The request was rejected and had no effect. Correct it before retrying.
+    /// A statement or a watch failed, and had no effect.
+    #[error("{0}")]
+    Statement(Box<Diagnostic>),
+    /// Another request was rejected and had no effect. Correct it before retrying.
     #[error("{0}")]
     Refused(String),
     /// Another live publisher holds the lease on the node's name, so nothing was pushed. The message identifies the
@@ -37,6 +43,8 @@ pub enum Error {
         timeout: Duration,
         /// The last error message.
         last: String,
+        /// The reason that a replica gave last, such as `Overloaded`, or else `Timeout`.
+        cause: DiagnosticCode,
     },
     /// The request may or may not have taken effect. A `SELECT` is safe to retry, and
     /// [`Publisher::settle`](crate::Publisher::settle) safely retries a push. For other requests, check the state
@@ -60,10 +68,46 @@ impl From<Invalid> for Error {
 }
 
 impl Error {
+    /// The kind of failure.
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Unreachable { .. } => ErrorCode::Unreachable,
+            Self::Deadline { cause, .. } if *cause != DiagnosticCode::Overloaded => ErrorCode::Timeout,
+            _ => ErrorCode::of(self.diagnostic_code()),
+        }
+    }
+
+    /// The failure with a more specific code and, for a syntax error, its position.
+    pub fn diagnostic(&self) -> Diagnostic {
+        match self {
+            Self::Statement(diagnostic) => Diagnostic::clone(diagnostic),
+            _ => Diagnostic::new(self.diagnostic_code(), self.to_string()),
+        }
+    }
+
+    fn diagnostic_code(&self) -> DiagnosticCode {
+        match self {
+            Self::Statement(diagnostic) => diagnostic.code,
+            Self::Refused(_) | Self::Protocol(_) => DiagnosticCode::Failed,
+            Self::NameHeld(_) => DiagnosticCode::LeaseHeld,
+            Self::OtherCluster(_) => DiagnosticCode::OtherCluster,
+            Self::NotPermitted(_) => DiagnosticCode::PermissionDenied,
+            Self::Unreachable { .. } => DiagnosticCode::Unavailable,
+            Self::Deadline { cause, .. } => *cause,
+            Self::OutcomeUnknown { .. } => DiagnosticCode::OutcomeUnknown,
+        }
+    }
+
+    /// The failure of a statement that the client itself has detected.
+    #[cfg(feature = "full")]
+    pub(crate) fn statement(code: DiagnosticCode, message: impl ToString) -> Self {
+        Self::Statement(Box::new(Diagnostic::new(code, message.to_string())))
+    }
+
     /// The exit code of the `unum` command for this error.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Refused(_) | Self::OtherCluster(_) | Self::Protocol(_) => 1,
+            Self::Statement(_) | Self::Refused(_) | Self::OtherCluster(_) | Self::Protocol(_) => 1,
             Self::Unreachable { .. } => 3,
             Self::NotPermitted(_) => 4,
             Self::NameHeld(_) => 6,

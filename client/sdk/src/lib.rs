@@ -28,7 +28,6 @@ mod client;
 pub mod compression;
 pub mod config;
 mod error;
-#[cfg(feature = "full")]
 mod error_code;
 #[cfg(feature = "full")]
 pub mod export;
@@ -60,10 +59,11 @@ pub use builder::ClientBuilder;
 pub use certs::reload::keep_up;
 #[cfg(feature = "full")]
 pub use certs::store::{Enrollee, keep_renewed};
+#[cfg(feature = "full")]
+pub use client::BackupOptions;
 pub use client::Client;
 pub use error::Error;
-#[cfg(feature = "full")]
-pub use error_code::{ErrorCode, QueryError};
+pub use error_code::ErrorCode;
 pub use live::{Follower, LiveResult, PendingResult};
 #[doc(hidden)]
 pub use mapping::column_value;

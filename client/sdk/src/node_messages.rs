@@ -9,7 +9,7 @@ use crate::attempt::Attempt;
 use crate::reconnect::Reconnector;
 use crate::transport::{Endpoints, NodeMessage, NodeStream};
 
-/// The pause after a replica has rejected the stream, as one of an earlier version does.
+/// The pause after a replica has rejected the stream.
 const REJECTED_PAUSE: Duration = Duration::from_secs(10);
 
 struct Follower<T> {

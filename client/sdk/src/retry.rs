@@ -8,6 +8,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
+use unum_proto::model::DiagnosticCode;
 use unum_proto::pki::tls::Certificates;
 
 use crate::Error;
@@ -136,7 +137,7 @@ where
                 |delay: Duration| last_round.is_none_or(|at| at.saturating_duration_since(Instant::now()) > delay);
             let (ends_round, leaves) = match &failure {
                 _ if !backoff.is_background() => (false, true),
-                Attempt::Unknown(_) | Attempt::Retry(_) if took >= time.share => {
+                Attempt::Unknown(_) | Attempt::Retry(_) | Attempt::Unavailable { .. } if took >= time.share => {
                     let leaves = call.can_judge(time) && endpoints.timed_out(&endpoint, attempted_at);
                     (!leaves, leaves)
                 }
@@ -164,7 +165,7 @@ where
         let now = Instant::now();
         let retry_at = match round.unsuitable {
             _ if round.has_reached => backoff.fail(began, now, round.busy_for),
-            // Retrying cannot help when only replicas of another cluster or version respond.
+            // Retrying cannot help when only replicas of another cluster respond.
             Some(error) => return Err(if call.unknown { call.give_up() } else { error }),
             None => backoff.fail_unreached(began, now, timeout / UNREACHED_PAUSES_MIN),
         };
@@ -181,7 +182,7 @@ struct Round {
     has_reached: bool,
     /// The longest delay that a replica asked for.
     busy_for: Duration,
-    /// The reply of a replica of another cluster or version.
+    /// The reply of a replica of another cluster.
     unsuitable: Option<Error>,
 }
 
@@ -195,12 +196,13 @@ struct Call<'a> {
     unknown: bool,
     died: bool,
     last: String,
+    cause: DiagnosticCode,
 }
 
 impl<'a> Call<'a> {
     fn new(endpoints: &'a Endpoints, started: Instant, timeout: Duration, repeat: Repeat) -> Self {
         let (deadline, last) = (started + timeout, NO_TIME.to_owned());
-        Self { endpoints, timeout, deadline, repeat, has_reached: false, unknown: false, died: false, last }
+        Self { endpoints, timeout, deadline, repeat, has_reached: false, unknown: false, died: false, last, cause: DiagnosticCode::Timeout }
     }
 
     /// Checks the validity period locally. A replica rejects an invalid certificate by closing the connection, often
@@ -259,10 +261,14 @@ impl<'a> Call<'a> {
                 self.last.clone_from(&why);
                 round.unsuitable = Some(Error::OtherCluster(why));
             }
-            Attempt::Unsupported(why) => round.unsuitable = Some(Error::Refused(why)),
-            Attempt::Retry(why) => (self.last, round.has_reached) = (why, true),
-            Attempt::Busy { why, retry_after } | Attempt::Overloaded { why, retry_after } => {
-                (self.last, round.has_reached) = (why, true);
+            Attempt::Retry(why) => self.record_reply(why, DiagnosticCode::Timeout, round),
+            Attempt::Unavailable { why, code } => self.record_reply(why, code, round),
+            Attempt::Busy { why, retry_after } => {
+                self.record_reply(why, DiagnosticCode::Unavailable, round);
+                round.busy_for = round.busy_for.max(retry_after);
+            }
+            Attempt::Overloaded { why, retry_after } => {
+                self.record_reply(why, DiagnosticCode::Overloaded, round);
                 round.busy_for = round.busy_for.max(retry_after);
             }
             // The deadline cut this attempt short, so the reason that a replica gave before is more informative.
@@ -270,6 +276,7 @@ impl<'a> Call<'a> {
             Attempt::Unknown(_) | Attempt::Died(_) => {
                 (self.has_reached, round.has_reached) = (true, true);
                 self.unknown |= self.repeat != Repeat::Read;
+                self.cause = DiagnosticCode::Timeout;
                 self.died |= matches!(failure, Attempt::Died(_));
                 let earlier = std::mem::replace(&mut self.last, failure.into_message());
                 // Such a short attempt says little about the cause.
@@ -287,6 +294,13 @@ impl<'a> Call<'a> {
         Ok(())
     }
 
+    /// Records that a replica did nothing, and asked for a retry.
+    fn record_reply(&mut self, why: String, cause: DiagnosticCode, round: &mut Round) {
+        self.last = why;
+        self.cause = cause;
+        round.has_reached = true;
+    }
+
     fn outcome_unknown(&self, last: String) -> Error {
         Error::OutcomeUnknown { timeout: self.timeout, last }
     }
@@ -295,7 +309,7 @@ impl<'a> Call<'a> {
         let last = self.last.clone();
         match (self.unknown, self.has_reached) {
             (true, _) => self.outcome_unknown(last),
-            (false, true) => Error::Deadline { timeout: self.timeout, last },
+            (false, true) => Error::Deadline { timeout: self.timeout, last, cause: self.cause },
             (false, false) => Error::Unreachable { endpoints: self.endpoints.addresses(), last },
         }
     }

@@ -34,6 +34,11 @@ impl Diagnostic {
         Self { code, level: code.level(), message: message.into(), hint: None, position: None, node: None, table: None }
     }
 
+    /// A warning without a code of its own.
+    pub fn other(message: impl Into<String>) -> Self {
+        Self::new(DiagnosticCode::Other, message)
+    }
+
     pub fn with_hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
@@ -88,6 +93,11 @@ macro_rules! codes {
                 match self {
                     $($(Self::$variant => $name,)*)*
                 }
+            }
+
+            /// The code with this name, unless a later release added it.
+            pub(crate) fn named(name: &str) -> Option<Self> {
+                Self::ALL.iter().map(|(code, _)| *code).find(|code| code.as_str() == name)
             }
 
             #[doc(hidden)]

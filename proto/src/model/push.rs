@@ -16,7 +16,7 @@ use super::limits::{
 use super::{
     CLUSTER_PREFIX, Invalid, Kept, NodeKey, PROVENANCE_COLUMNS, Placement, Row, TableName, TableSchema, Value,
 };
-use crate::fallback::{self, STALE_PREFIX};
+use crate::stored_text::{self, STALE_PREFIX};
 
 /// The label of a node that pushes all of its tables each time. From feature level 4, a table is stale if it was
 /// rejected, or has rows from an earlier publisher. The label's value is ignored.
@@ -185,7 +185,7 @@ impl TableRefusal {
 
     /// Whether this was created by [`Self::stale`].
     pub fn is_stale(&self) -> bool {
-        fallback::is_stale(&self.why)
+        stored_text::is_stale(&self.why)
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
+use super::Diagnostic;
 use super::invalid::{at_most, quoted};
 use super::limits::{
     DESCRIPTION_CHARS_MAX, QUERY_TIMEOUT_MS_DEFAULT, QUERY_TIMEOUT_MS_MAX, SESSION_VARIABLES_MAX, SESSION_WARNINGS_MAX,
@@ -42,13 +43,13 @@ pub struct SqlSession {
     pub schema: String,
     /// Variables assigned with SET. Names are lower case, and user variables include the `@`.
     pub variables: BTreeMap<String, String>,
-    /// Warnings from the previous statement.
-    pub warnings: Vec<String>,
+    /// Warnings from the previous statement, each with only its code and its whole text as the message.
+    pub warnings: Vec<Diagnostic>,
 }
 
 impl SqlSession {
     /// Creates a session, checking its size limits.
-    pub fn new(schema: String, variables: BTreeMap<String, String>, warnings: Vec<String>) -> Result<Self, Invalid> {
+    pub fn new(schema: String, variables: BTreeMap<String, String>, warnings: Vec<Diagnostic>) -> Result<Self, Invalid> {
         at_most("the session's schema", schema.chars().count(), DESCRIPTION_CHARS_MAX, "characters")?;
         at_most("the session", variables.len(), SESSION_VARIABLES_MAX, "variables")?;
         for text in variables.iter().flat_map(|(name, value)| [name, value]) {
@@ -56,7 +57,7 @@ impl SqlSession {
         }
         at_most("the session", warnings.len(), SESSION_WARNINGS_MAX, "warnings")?;
         for warning in &warnings {
-            at_most("a warning", warning.len(), WARNING_BYTES_MAX, "bytes")?;
+            at_most("a warning", warning.message.len(), WARNING_BYTES_MAX, "bytes")?;
         }
         Ok(Self { schema, variables, warnings })
     }
@@ -72,7 +73,10 @@ impl SqlSession {
             self.variables.extend(news.map(|(name, value)| (name.clone(), value.clone())));
         }
         // Truncate the warnings so that the next request stays within the session limits.
-        let cut = |warning: &String| warning[..warning.floor_char_boundary(WARNING_BYTES_MAX)].to_owned();
+        let cut = |warning: &Diagnostic| {
+            let text = warning.to_string();
+            Diagnostic::new(warning.code, &text[..text.floor_char_boundary(WARNING_BYTES_MAX)])
+        };
         self.warnings = footer.warnings.iter().take(SESSION_WARNINGS_MAX).map(cut).collect();
     }
 }
@@ -172,7 +176,7 @@ pub struct ResultFooter {
     /// Time spent on the server, including the read barrier.
     pub elapsed: Duration,
     /// Warnings about the result, for example that a node is down.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Diagnostic>,
     /// The new session state, if the statement changed it.
     pub session: Option<SqlSession>,
 }

@@ -19,6 +19,8 @@ impl FeatureLevel {
     pub const V4: Self = Self(4);
     /// The level of version 0.5.0.
     pub const V5: Self = Self(5);
+    /// The lowest level at which this build's publishers push. A replica of the previous release can serve at it.
+    pub const PUBLISHER_MIN: Self = Self::V4;
     /// The highest level that this build supports.
     pub const NEWEST: Self = Self::V5;
 

@@ -4,8 +4,6 @@ use datafusion::error::DataFusionError;
 use sqlparser::parser::ParserError;
 use unum_catalog::rbac::Denied;
 use unum_history::Refused;
-use unum_proto::fallback::{self, HISTORY_UNAVAILABLE, SYNTAX_ERROR};
-use unum_proto::model::DiagnosticCode;
 
 use crate::error_messages;
 
@@ -36,6 +34,12 @@ pub enum Error {
     /// The result, or the resources needed to compute it, would exceed this replica's limits.
     #[error("{0}")]
     TooLarge(String),
+    /// This replica lacks history that the statement needs. It can succeed later, or on another replica.
+    #[error("cannot read history: {0}")]
+    Unavailable(String),
+    /// A finding cannot be diagnosed.
+    #[error("history has too few samples from the time of finding {0}; use diagnose(from, to)")]
+    TooFewSamples(u64),
     /// A bug in Unum.
     #[error("internal error: {0}")]
     Internal(String),
@@ -43,7 +47,7 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn unavailable(cause: &str) -> Self {
-        Self::Invalid(format!("{HISTORY_UNAVAILABLE}{cause}"))
+        Self::Unavailable(cause.to_owned())
     }
 
     /// Wraps the error, so that it keeps its type on its way through DataFusion.
@@ -58,7 +62,7 @@ impl Error {
 
     /// Whether this replica lacks data that the statement needs. It can succeed later, or on another replica.
     pub fn is_unavailable(&self) -> bool {
-        matches!(self, Self::Invalid(message) if fallback::error_code(message) == Some(DiagnosticCode::HistoryUnavailable))
+        matches!(self, Self::Unavailable(_))
     }
 }
 
@@ -131,7 +135,7 @@ impl From<ParserError> for Error {
                 "the statement is nested too deeply; move inner parts into WITH clauses".to_owned()
             }
         };
-        Self::Syntax(format!("{SYNTAX_ERROR}: {what}"))
+        Self::Syntax(format!("syntax error: {what}"))
     }
 }
 

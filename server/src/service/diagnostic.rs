@@ -1,7 +1,7 @@
 //! The diagnostic of a failed statement or watch, for every protocol.
 
 use unum_proto::model::{Diagnostic, DiagnosticCode as Code};
-use unum_proto::{fallback, syntax_error};
+use unum_proto::syntax_error;
 use unum_raft::BarrierError;
 use unum_sql::Named;
 
@@ -32,8 +32,9 @@ impl Error {
 fn code_of_statement(error: &unum_sql::Error) -> Code {
     use unum_sql::Error;
     match error {
-        Error::Invalid(text) => fallback::error_code(text).unwrap_or(Code::InvalidRequest),
-        Error::Wrong(..) => Code::InvalidRequest,
+        Error::Invalid(_) | Error::Wrong(..) => Code::InvalidRequest,
+        Error::Unavailable(_) => Code::HistoryUnavailable,
+        Error::TooFewSamples(_) => Code::TooFewSamples,
         Error::Syntax(_) | Error::Empty => Code::Syntax,
         Error::Unknown(Named::Schema, _) => Code::UnknownSchema,
         Error::Unknown(Named::Table, _) => Code::UnknownTable,

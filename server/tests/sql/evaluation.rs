@@ -39,7 +39,7 @@ async fn aggregates_skip_nan_and_infinity_with_a_warning() {
         let run = async { (result(&mut fixture, &sql).await, warnings::taken()) };
         let (value, warnings) = running::scope(Running::default(), run).await;
         assert_eq!(value, expected, "{call}");
-        assert!(warnings.concat().contains("NaN or infinity"), "{call}: {warnings:?}");
+        assert!(warnings.iter().any(|warning| warning.message.contains("NaN or infinity")), "{call}: {warnings:?}");
     }
 }
 

@@ -10,7 +10,7 @@ use unum_catalog::rbac::{ActiveRoles, Rights};
 use unum_catalog::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 use unum_client::Table;
 use unum_common::tunable::Tunable;
-use unum_proto::model::{
+use unum_proto::model::{Diagnostic, 
     CONFIG_COLUMNS, CONFIG_TABLE, DataType, FeatureLevel, NodeDescription, NodeKey, Principal, Push, Row, SqlSession,
     TableSnapshot, Value, Who,
 };
@@ -183,7 +183,11 @@ impl Fixture {
     }
 
     /// The warnings from the last statement.
-    pub(crate) fn warnings(&self) -> &[String] {
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.diagnostics().iter().map(Diagnostic::to_string).collect()
+    }
+
+    pub(crate) fn diagnostics(&self) -> &[Diagnostic] {
         &self.session.warnings
     }
 
@@ -292,7 +296,7 @@ impl Fixture {
                 if let Some(session) = session {
                     self.session = *session;
                 }
-                self.session.warnings = why.into_iter().map(str::to_owned).collect();
+                self.session.warnings = why.into_iter().map(Diagnostic::other).collect();
                 return Ok(None);
             }
             Action::Command(SqlCommand::Kill { id, .. }) => {
@@ -323,7 +327,8 @@ impl Fixture {
                 let change = Command::StoredChange { at_us: 0, change_key: at.to_string(), change };
                 let Outcome::Changed(changed) = state.apply(at, change).outcome else { panic!("{sql}") };
                 changed.map_err(Error::Invalid)?;
-                (self.state, self.session.warnings) = (Arc::new(state), warnings);
+                self.state = Arc::new(state);
+self.session.warnings = warnings.into_iter().map(Diagnostic::other).collect();
                 return Ok(None);
             }
             Action::Command(SqlCommand::Change { change, .. }) => {

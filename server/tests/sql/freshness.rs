@@ -105,7 +105,7 @@ fn push_at(fixture: &mut Fixture, ms: i64, push: Push) {
 async fn warnings_at(fixture: &mut Fixture, ms: i64, sql: &str) -> Vec<String> {
     fixture.now_us = Some(START_US + ms * 1000);
     fixture.answer(sql).await.unwrap();
-    fixture.warnings().to_vec()
+    fixture.warnings()
 }
 
 #[tokio::test]

@@ -39,9 +39,8 @@ const SKIPPED: [&str; 9] =
 
 /// The files that may inspect a message.
 const ALLOWED: &[&str] = &[
-    // Texts of earlier releases: one module for each language.
-    "client/python/src/unum_client/_diagnostic.py",
-    "proto/src/fallback.rs",
+    // Stored texts.
+    "proto/src/stored_text.rs",
     "server/console/src/lib/fallback.ts",
     // Logs and errors of databases and their drivers.
     "client/agent/src/engines/mysql/remedies.rs",

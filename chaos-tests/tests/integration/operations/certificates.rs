@@ -5,7 +5,7 @@ use std::time::Duration;
 use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::host::{shifted_clock, skip, skip_unless};
-use unum_client::{Certificates, Client, Consistency, Enrollee, Error};
+use unum_client::{BackupOptions, Certificates, Client, Consistency, Enrollee, Error};
 use unum_proto::model::Who;
 use unum_proto::pki::enrollment::EnrollmentScope;
 
@@ -129,7 +129,7 @@ async fn password_user_can_read_status_and_take_a_backup_without_quorum() -> any
         Client::builder([&cluster.member(1).addr]).certificates(Some(authority.trust_only()?)).timeout(WAIT_TIMEOUT);
     let user = builder.clone().password("u", "correct horse").build()?;
     user.status().await?;
-    user.backup(true, Vec::new()).await?;
+    user.backup(BackupOptions::default().stale(true), Vec::new()).await?;
     assert_eq!(count(&user.clone().with_consistency(Consistency::Stale), "SELECT 1 FROM replicas").await, Some(3));
     if !skip_unless(&["curl", "--version"]) {
         let url = format!("http://{}/v1/query?consistency=stale", cluster.member(1).http_addr);

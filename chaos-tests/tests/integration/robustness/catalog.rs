@@ -105,7 +105,7 @@ async fn catalog_removals_succeed_and_are_audited() -> anyhow::Result<()> {
     let client = cluster.client_of_all()?.with_user("alice");
     publisher(&client, "a").push(vec![table("t", &[("a", DataType::Int64, "")], vec![vec![1i64.into()]])?]).await?;
     let refused = client.query("DROP NODE 'test/b'").await.expect_err("the node does not exist");
-    assert!(matches!(&refused, Error::Refused(why) if why.contains("unknown node test/b")), "{refused}");
+    assert!(matches!(&refused, Error::Statement(why) if why.message.contains("unknown node test/b")), "{refused}");
     client.query("DROP NODE IF EXISTS 'b'").await?;
     client.query("DROP NODE a").await?;
     assert_eq!(texts(&client, "SELECT status FROM nodes WHERE id = 'a'").await?, ["removed"]);

@@ -11,7 +11,7 @@ use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, Setup, binary, run, until};
 use unum_chaos_tests::harness::host::shifted_clock;
 use unum_chaos_tests::harness::source_path;
-use unum_client::{Certificates, Change, Client, EnrollmentScope, Error, NodeKey};
+use unum_client::{BackupOptions, Certificates, Change, Client, EnrollmentScope, Error, NodeKey};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire;
 use unum_proto::wire::config_client::ConfigClient;
@@ -167,7 +167,7 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
         ("pushes a new node", publisher(&ann, "ann").push(counter(8)).await.map(drop)),
         ("removes a node", change(Change::RemoveNode { node: node.clone() }).await),
         ("removes a replica", change(Change::RemoveMember { id: 1.into(), force: true }).await),
-        ("takes a backup", ann.backup(true, Vec::new()).await.map(drop)),
+        ("takes a backup", ann.backup(BackupOptions::default().stale(true), Vec::new()).await.map(drop)),
         ("creates an agent token", ann.create_enrolment_token(&of_type, REQUEST_TIMEOUT, 1).await.map(drop)),
         (
             "creates a replica token",

@@ -50,8 +50,6 @@ pub struct Node {
     refused: Refused,
     subscribe: Option<Subscribe>,
     subscription: Option<Subscription>,
-    /// The feature level at the last acknowledged push of `config`, which decided its columns.
-    config_level: Option<FeatureLevel>,
     /// Tasks that start once the agent holds the lease.
     deferred: Vec<Deferred>,
 }
@@ -86,7 +84,6 @@ impl Node {
             refused,
             subscribe,
             subscription,
-            config_level: None,
             deferred,
         }
     }
@@ -202,34 +199,10 @@ impl Node {
             self.publisher.set_label(name, value);
         }
         failed.iter().for_each(|(table, why)| self.refused.add(table, why));
-        let level = self.publisher.feature_level();
-        tables.extend(unchanged.into_iter().filter(|table| {
-            let name = table.schema.name.as_str();
-            self.refused.tables.contains_key(name) || (name == CONFIG_TABLE && self.config_level < Some(level))
-        }));
+        tables.extend(unchanged.into_iter().filter(|table| self.refused.tables.contains_key(table.schema.name.as_str())));
         unread.into_iter().for_each(|unread| self.refused.read(unread));
         if tables.is_empty() && failed.is_empty() {
             return Ok(true);
-        }
-        if self.publisher.feature_level() < FeatureLevel::V5 {
-            tables.iter_mut().for_each(crate::readers::definitions::withhold_views);
-        }
-        if self.publisher.feature_level() < FeatureLevel::V4 {
-            // Until the upgrade is final, other nodes may use these names for tables of their own.
-            for (name, column) in [
-                (current::SOURCE_PROBLEMS.name, "is_optional"),
-                (current::SOURCE_COSTS.name, "is_slowed"),
-                (current::MEMORY_CONSUMERS.name, "stack"),
-                (current::TABLE_DEFINITIONS.name, "is_schema_complete"),
-            ] {
-                tables.retain(|table| table.schema.name.as_str() != name || table.schema.position(column).is_none());
-            }
-        }
-        if self.publisher.feature_level() < FeatureLevel::V3 {
-            crate::readers::evidence::withhold_restricted(&mut tables);
-        }
-        if self.publisher.feature_level() < FeatureLevel::V2 {
-            tables.iter_mut().for_each(limit_to_level_1);
         }
         let names: Vec<_> = tables.iter().map(|table: &TableSnapshot| table.schema.name.clone()).collect();
         self.publisher.leave_out(self.refused.all(Duration::from_millis(self.publisher.node().ttl_ms.into())));
@@ -237,9 +210,6 @@ impl Node {
             Ok(ack) => {
                 tracing::debug!(revision = ack.revision, duplicate = ack.duplicate, "pushed");
                 self.refused.record_rejections(&names, &ack.refused);
-                if names.iter().any(|name| name.as_str() == CONFIG_TABLE) {
-                    self.config_level = Some(level);
-                }
                 if !ack.notes.is_empty() {
                     self.adjusted_at = Some(Instant::now());
                 }
@@ -251,15 +221,6 @@ impl Node {
             }
             Err(error) => Err(error),
         }
-    }
-}
-
-/// Removes the columns for which a replica of version 0.1.0 would reject the table.
-fn limit_to_level_1(table: &mut TableSnapshot) {
-    let (released, current) = (statements_summary::TABLE.columns, current::STATEMENTS_SUMMARY);
-    if table.schema.name.as_str() == current.name && table.schema.columns.len() == current.columns.len() {
-        Arc::make_mut(&mut table.schema).columns.truncate(released.len());
-        table.rows.iter_mut().for_each(|row| row.truncate(released.len()));
     }
 }
 

@@ -276,7 +276,7 @@ mod tests {
     /// Replicas, reports and consoles before 0.4.0 split this text at `; table: `.
     #[test]
     fn problems_keep_their_released_text() {
-        let read_only = Missing::new("config", unum_proto::fallback::READ_ONLY_ACCOUNT, "GRANT SUPER ON *.* TO u");
+        let read_only = Missing::new("config", unum_proto::stored_text::READ_ONLY_ACCOUNT, "GRANT SUPER ON *.* TO u");
         assert_eq!(
             listed(&[read_only, Missing::new("status", "denied", "")]),
             "config: SET CONFIG lacks privileges; GRANT SUPER ON *.* TO u; status: denied"

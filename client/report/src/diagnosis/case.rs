@@ -9,7 +9,6 @@ use std::collections::HashMap;
 use unum_sdk::Error;
 
 use crate::context::Context;
-use crate::counters::Counters;
 use crate::model::{Caveat, Link, Range, Source, Status};
 use crate::range::Samples;
 use crate::{Nodes, Record};
@@ -102,7 +101,6 @@ pub(super) struct History<'a> {
     pub(super) samples: &'a Samples,
     pub(super) range: Range,
     pub(super) reference: Range,
-    pub(super) counters: Counters,
     pub(super) has_problem_rows: bool,
     pub(super) results: HashMap<String, Evidence>,
 }
@@ -203,8 +201,8 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) fn new(context: &'a Context<'a>) -> Self {
-        let Context { range, reference, counters, has_problem_rows, ref samples, .. } = *context;
-        let history = History { samples, range, reference, counters, has_problem_rows, results: HashMap::new() };
+        let Context { range, reference, has_problem_rows, ref samples, .. } = *context;
+        let history = History { samples, range, reference, has_problem_rows, results: HashMap::new() };
         Self { context, caveats: Vec::new(), history }
     }
 

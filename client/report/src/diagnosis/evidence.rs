@@ -2,11 +2,10 @@
 //!
 //! `SELECT *` keeps a query working with older agents, whose tables lack columns.
 
-use unum_proto::fallback;
+use unum_proto::stored_text;
 
 use super::case::{Case, Evidence, Outcome, heaviest};
 use super::text::{mentions, shape};
-use crate::counters::{SESSIONS, STATUS};
 use crate::model::Link;
 use crate::sql::quote_all;
 use crate::{Record, events};
@@ -100,7 +99,7 @@ impl<'a> Case<'a> {
                 return Ok(problems.find(|row| row.string("table_name") == table).is_some());
             }
         }
-        Ok(self.sources()?.find(|row| fallback::is_unavailable(row.string("unavailable"), table)).is_some())
+        Ok(self.sources()?.find(|row| stored_text::is_unavailable(row.string("unavailable"), table)).is_some())
     }
 
     /// Whether the node reports its errors with their codes.
@@ -137,7 +136,7 @@ WHERE {} AND kind IN ({DATABASE_KINDS}) AND state = 'failing' GROUP BY message O
             "SELECT metric AS name, SUM(number) AS total, SUM(number / interval_s) AS per_second,
   MAX(is_lower_bound) AS is_lower_bound FROM {} t
 WHERE {} AND number > 0 AND interval_s > 0 GROUP BY metric ORDER BY metric LIMIT 1000",
-            self.history.counters.totals(STATUS, &self.range),
+            self.range.call("totals", "status"),
             self.own()
         );
         self.query("Status counters", sql)
@@ -178,7 +177,7 @@ WHERE {} AND metric IN ({}) GROUP BY metric ORDER BY metric",
     fn sampled_time(self, has_clients: bool) -> Outcome<&'a Evidence> {
         let (subject, totals) = match has_clients {
             true => ("Session activity", self.range.call("totals", "session_activity")),
-            false => ("Session samples", self.history.counters.totals(SESSIONS, &self.range)),
+            false => ("Session samples", self.range.call("totals", "session_samples")),
         };
         let order = "ORDER BY db_time_s DESC, digest, wait_event LIMIT 200";
         self.query(subject, format!("SELECT * FROM {totals} t WHERE {} AND db_time_s > 0 {order}", self.own()))

@@ -33,7 +33,6 @@ pub use self::symptoms::screening::Screening;
 use self::symptoms::{Class, Symptom};
 pub use self::text::shape as statement_shape;
 use crate::context::Context;
-use crate::counters::{SESSIONS, STATEMENTS};
 use crate::model::{Caveat, Diagnosis, Grade, Step};
 use crate::units::counted;
 
@@ -247,10 +246,10 @@ async fn steady_lags(
 /// ones by chance.
 fn database_time(case: Case<'_>) -> Outcome<f64> {
     let mut highest = 0.0_f64;
-    for (table, seconds) in [(STATEMENTS, "IF(is_top_level IS FALSE, 0, sum_latency / 1e9)"), (SESSIONS, "db_time_s")] {
+    for (table, seconds) in [("statements_summary", "IF(is_top_level IS FALSE, 0, sum_latency / 1e9)"), ("session_samples", "db_time_s")] {
         let sql = format!(
             "SELECT SUM({seconds}) AS time_s FROM {} t WHERE {}",
-            case.history.counters.totals(table, &case.range),
+            case.range.call("totals", table),
             case.own()
         );
         highest = highest.max(case.query("Shares of database time", sql)?.first("time_s"));

@@ -7,7 +7,6 @@ use unum_proto::schemas::measures::IS_APPLICATION;
 use super::case::{Case, Evidence, Outcome, heaviest};
 use super::text::{from_to, is_transaction_control, shape};
 use crate::Record;
-use crate::counters::STATEMENTS;
 use crate::model::Link;
 
 const DIGESTS_MAX: usize = 2000;
@@ -129,7 +128,7 @@ impl<'a> Case<'a> {
             "SELECT * FROM {} t
 WHERE {} AND {IS_APPLICATION} AND digest IS NOT NULL AND (exec_count > 0 OR sum_errors > 0)
 ORDER BY sum_latency DESC, digest LIMIT {DIGESTS_MAX}",
-            self.history.counters.totals(STATEMENTS, &self.range),
+            self.range.call("totals", "statements_summary"),
             self.own()
         );
         self.query("Statements", sql)

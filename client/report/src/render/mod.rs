@@ -27,8 +27,8 @@ pub enum Format {
     Json,
 }
 
-/// Repeats each cause in `details` and `changes`, where programs written for version 0.2.0 look for it.
-fn with_released_evidence(report: &Report) -> Report {
+/// Repeats each cause in `details` and `changes`, which the JSON format has besides `chain`.
+fn with_repeated_evidence(report: &Report) -> Report {
     let mut report = report.clone();
     for finding in &mut report.findings {
         let links =
@@ -58,7 +58,7 @@ where
     let mut charts = std::collections::BTreeMap::new();
     let (name, source) = match format {
         Format::Json => {
-            return serde_json::to_string_pretty(&with_released_evidence(report))
+            return serde_json::to_string_pretty(&with_repeated_evidence(report))
                 .map(|json| json + "\n")
                 .map_err(|e| failed(&e));
         }

@@ -46,20 +46,19 @@ fn rendered(report: &Report, format: Format) -> String {
 
 #[tokio::test]
 async fn report_labels_denied_failed_and_missing_results_instead_of_appearing_healthy() {
-    for (failure, status, label) in [
-        (Failure::Denied("why".into()), Status::Withheld, "Withheld"),
-        (Failure::Failed("why".into()), Status::Failed, "Failed"),
-        (Failure::Missing("why at line 3, column 9; did you mean x?".into()), Status::NoData, "No data"),
+    for (failure, status, label, why) in [
+        (Failure::Denied("why".into()), Status::Withheld, "Withheld", "why"),
+        (Failure::Failed("why".into()), Status::Failed, "Failed", "why"),
+        (Failure::Missing, Status::NoData, "No data", "no node published"),
     ] {
         let report = report(failure).await.unwrap();
         assert!(report.has(status));
         for format in [Format::Html, Format::Markdown] {
             let text = rendered(&report, format).replace("**", "").replace("<b>", "").replace("</b>", "");
             assert!(text.contains("No findings in what could be checked."), "{text}");
-            assert!(text.contains(&format!("{label} (Regressed statements): why")), "{text}");
+            assert!(text.contains(&format!("{label} (Regressed statements): {why}")), "{text}");
             assert!(text.contains(&format!("{label} (Rule findings): ")) && !text.contains("No rule fired"), "{text}");
             assert!(text.contains("2026-03-01 03:00:00 +01:00 to 2026-03-01 04:00:00 +01:00"), "{text}");
-            assert!(!text.contains("at line") && !text.contains("did you mean"), "{text}");
             // Only the table of gaps has a result.
             assert_eq!(text.matches("None.").count(), 1, "{text}");
         }

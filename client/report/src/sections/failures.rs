@@ -5,7 +5,6 @@ use unum_sdk::Error;
 
 use crate::Record;
 use crate::context::{Context, Layout, NODE, ROWS_MAX, STATEMENT_CHARS_MAX, limited};
-use crate::counters::{Counters, STATEMENTS};
 use crate::model::Unit::{Node, Number, Percent, Statement, Text};
 use crate::model::{Column, Range, Status, Table};
 use crate::scope::{Scope, candidate_columns};
@@ -35,16 +34,13 @@ const SHARED_COLUMNS: &str = "node, digest, statement, errors, per_second, perce
 /// With `has_postgres`, the table warns that it depends on the log.
 pub(super) async fn table(context: &Context<'_>, has_postgres: bool) -> Result<Table, Error> {
     let mut table = counted(context).await?;
-    // Replicas without `totals()` predate `database_errors`.
-    if context.counters == Counters::Stored {
-        let logged = logged(context).await?;
-        let is_missed =
-            logged.source.status == Status::Failed || (has_postgres && logged.source.status == Status::Withheld);
-        if !logged.rows.is_empty() {
-            table = merged(table, logged);
-        } else if let Some(reason) = logged.source.message.filter(|_| is_missed) {
-            table.source.warnings.push(format!("cannot read the errors in PostgreSQL's log: {reason}"));
-        }
+    let logged = logged(context).await?;
+    let is_missed =
+        logged.source.status == Status::Failed || (has_postgres && logged.source.status == Status::Withheld);
+    if !logged.rows.is_empty() {
+        table = merged(table, logged);
+    } else if let Some(reason) = logged.source.message.filter(|_| is_missed) {
+        table.source.warnings.push(format!("cannot read the errors in PostgreSQL's log: {reason}"));
     }
     if has_postgres {
         let warning = "PostgreSQL's statistics omit failed statements, so they appear only if the agent reads its log";
@@ -105,7 +101,7 @@ async fn counted(context: &Context<'_>) -> Result<Table, Error> {
             "SELECT {columns}, SUM(sum_errors / interval_s) AS per_second
   FROM {} t
   WHERE {selected} AND {HAS_FAILED} AND NOT {IS_MONITORING} AND interval_s > 0 GROUP BY node_type, node_id, digest",
-            context.counters.totals(STATEMENTS, range)
+            range.call("totals", "statements_summary")
         )
     };
     let [current, earlier] = context.both(|range| rates(&candidate_columns(), range, &context.nodes.databases()));

@@ -5,7 +5,6 @@ use unum_sdk::Error;
 
 use super::chart::{Values, chart};
 use crate::context::{Context, Layout, NODE};
-use crate::counters::{CounterTable, SESSIONS, STATUS};
 use crate::model::Unit::{Node, Number, Percent, Seconds, Text};
 use crate::model::{Chart, Column, Range, Table};
 
@@ -72,7 +71,7 @@ pub(super) async fn charts(context: &Context<'_>) -> Result<Vec<Chart>, Error> {
         format!(
             "SELECT {bucket} AS bucket, wait_class AS series, SUM(db_time_s / interval_s) AS value
 FROM {} t WHERE {nodes} GROUP BY 1, 2",
-            context.counters.wait_classes(range)
+            range.call("node_totals", "session_samples")
         )
     };
     // Unlike `rates()`, this query averages across gaps in the history, which the chart shades. The union with
@@ -95,8 +94,8 @@ FROM {} t WHERE {nodes} GROUP BY 1, 2",
 
 pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     let (nodes, requests) = (context.nodes.databases(), Measure::Requests.sql_list());
-    let from = |range: &Range, table: CounterTable| {
-        format!("FROM {} t WHERE {nodes} AND interval_s > 0", context.counters.totals(table, range))
+    let from = |range: &Range, table: &str| {
+        format!("FROM {} t WHERE {nodes} AND interval_s > 0", range.call("totals", table))
     };
     let by_node = |range: &Range| {
         let time = "CASE metric WHEN 'statements.time_s' THEN number WHEN 'active_time' THEN number / 1000 END";
@@ -108,7 +107,7 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
   {}
     AND metric IN ('statements.time_s', 'active_time', {requests})
   GROUP BY node_type, node_id",
-            from(range, STATUS)
+            from(range, "status")
         )
     };
     // The counters omit running statements, so a stuck server would look idle.
@@ -120,7 +119,7 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
   FROM ({}) counted
   LEFT JOIN (SELECT {NODE} AS node, SUM(db_time_s) AS sampled_s {} GROUP BY 1) sampled ON sampled.node = counted.node",
             by_node(range),
-            from(range, SESSIONS)
+            from(range, "session_samples")
         )
     };
     let waits = |range: &Range| {
@@ -130,7 +129,7 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     SUM(db_time_s / interval_s) AS sessions, MAX(is_lower_bound) AS is_lower_bound
   {}
   GROUP BY 1, 2 HAVING SUM(db_time_s) > 0",
-            from(range, SESSIONS)
+            from(range, "session_samples")
         )
     };
     let profile = |range: &Range| {
@@ -141,7 +140,7 @@ pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     AND metric IN ({requests},
       {COUNTERS})
   GROUP BY node_type, metric HAVING SUM(number) > 0",
-            from(range, STATUS)
+            from(range, "status")
         )
     };
     let growth = "(c.per_second + 1) / (COALESCE(r.per_second, 0) + 1) DESC, c.metric";

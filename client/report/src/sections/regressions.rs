@@ -7,7 +7,6 @@ use unum_proto::schemas::measures::{IS_APPLICATION, MAY_BE_APPLICATION};
 use unum_sdk::Error;
 
 use crate::context::{Context, Layout, NODE, STATEMENT_CHARS_MAX};
-use crate::counters::STATEMENTS;
 use crate::model::Unit::{Node, Number, Seconds, Statement, Text};
 use crate::model::{Column, Table};
 use crate::scope::{Scope, candidate_columns};
@@ -64,7 +63,7 @@ pub(super) async fn table(context: &Context<'_>) -> Result<Table, Error> {
 SELECT r.*, statement FROM ranked r JOIN texts t ON t.node = r.node AND t.db = r.db AND t.digest = r.digest
 WHERE place = 1 ORDER BY total_extra_s DESC",
         per_node(context, &scope),
-        context.counters.totals(STATEMENTS, &scope.range),
+        scope.range.call("totals", "statements_summary"),
         scope.condition()
     );
     Ok(scope.annotate(context.table(REGRESSIONS, sql).await?))
@@ -73,7 +72,7 @@ WHERE place = 1 ORDER BY total_extra_s DESC",
 /// A `WITH` clause that defines `busy` (the statements whose load reaches `EXTRA_SESSIONS_MIN` in some interval) and
 /// `usual` (their statistics in the reference period).
 fn usual(context: &Context<'_>, scope: &Scope) -> String {
-    let [current, earlier] = [&scope.range, &context.reference].map(|range| context.counters.totals(STATEMENTS, range));
+    let [current, earlier] = [&scope.range, &context.reference].map(|range| range.call("totals", "statements_summary"));
     let (covered, selected) = (context.reference.covered("statements_summary", &scope.nodes), scope.condition());
     format!(
         "WITH busy AS (

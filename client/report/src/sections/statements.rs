@@ -5,7 +5,6 @@ use unum_sdk::Error;
 
 use super::{failures, regressions};
 use crate::context::{Context, Layout, NODE, ROWS_MAX, STATEMENT_CHARS_MAX};
-use crate::counters::{STATEMENTS, STATUS};
 use crate::model::Unit::{Node, Number, Percent, Seconds, Statement, Time};
 use crate::model::{Column, Range, Table};
 use crate::slices::{self, Leaders, Ranking, descending};
@@ -78,7 +77,7 @@ async fn top(context: &Context<'_>) -> Result<Table, Error> {
     let [current, earlier] = context.both(|range| {
         format!(
             "FROM {} t\n    WHERE {} AND {IS_APPLICATION} AND interval_s > 0",
-            context.counters.totals(STATEMENTS, range),
+            range.call("totals", "statements_summary"),
             context.nodes.databases()
         )
     });
@@ -153,7 +152,7 @@ fn totals_sql(context: &Context<'_>) -> String {
 SELECT s.*, server_time_s,
   100 * captured_s / NULLIF(GREATEST(COALESCE(statement_time_s, 0), db_time_s), 0) AS captured_percent
 FROM statements s LEFT JOIN servers g ON g.node = s.node ORDER BY db_time_s DESC",
-        context.counters.totals(STATEMENTS, &context.range),
-        context.counters.totals(STATUS, &context.range)
+        context.range.call("totals", "statements_summary"),
+        context.range.call("totals", "status")
     )
 }

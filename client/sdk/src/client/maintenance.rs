@@ -19,6 +19,27 @@ const INIT_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 /// The timeout for each piece of a backup. The replica writes out the whole catalog before it sends the first one.
 const BACKUP_PIECE_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// What [`Client::backup`] saves.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct BackupOptions {
+    stale: bool,
+    history: bool,
+}
+
+impl BackupOptions {
+    /// Whether the replica backs up its local state, which needs no quorum but may lack recently acknowledged writes.
+    #[must_use]
+    pub fn stale(self, stale: bool) -> Self {
+        Self { stale, ..self }
+    }
+
+    /// Whether to include the files of all history samples. A replica that lacks some of them does not start the backup.
+    #[must_use]
+    pub fn history(self, history: bool) -> Self {
+        Self { history, ..self }
+    }
+}
+
 impl Client {
     /// Bootstraps a new cluster and returns a description of the result. The endpoints must be initial members. Waits
     /// until a quorum of the initial members is running.
@@ -45,7 +66,7 @@ impl Client {
     /// Returns the cluster's feature level and the version that each member runs.
     ///
     /// # Errors
-    /// [`Error::Deadline`] without a quorum, and [`Error::Refused`] if every endpoint runs version 0.1.0.
+    /// [`Error::Deadline`] without a quorum.
     pub async fn upgrade_status(&self) -> Result<UpgradeStatus, Error> {
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::upgrade_status(&endpoint, time.share).await };
@@ -65,25 +86,11 @@ impl Client {
 
     /// Writes a backup of the catalog at one revision to `to`, and returns its header and the writer.
     ///
-    /// With `stale`, the replica backs up its local state, which needs no quorum but may lack recently acknowledged
-    /// writes.
-    ///
     /// # Errors
     /// Fails if no replica starts the backup in time, with [`Error::Protocol`] if the transfer is interrupted, and with
     /// [`Error::Refused`] if writing fails. Partial output is not a valid backup.
-    pub async fn backup<W: Write>(&self, stale: bool, to: W) -> Result<(Header, W), Error> {
-        self.save_backup(stale, false, to).await
-    }
-
-    /// Like [`Client::backup`], and includes the files of all history samples.
-    ///
-    /// # Errors
-    /// As for [`Client::backup`]. A replica that lacks some of the files does not start the backup.
-    pub async fn backup_with_history<W: Write>(&self, stale: bool, to: W) -> Result<(Header, W), Error> {
-        self.save_backup(stale, true, to).await
-    }
-
-    async fn save_backup<W: Write>(&self, stale: bool, history: bool, to: W) -> Result<(Header, W), Error> {
+    pub async fn backup<W: Write>(&self, options: BackupOptions, to: W) -> Result<(Header, W), Error> {
+        let BackupOptions { stale, history } = options;
         let attempt = |endpoint: Endpoint, time: Time| async move {
             transport::backup(&endpoint, stale, history, time.share).await
         };

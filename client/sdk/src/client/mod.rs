@@ -5,6 +5,9 @@ mod maintenance;
 #[cfg(feature = "full")]
 mod query;
 
+#[cfg(feature = "full")]
+pub use self::maintenance::BackupOptions;
+
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -114,23 +117,16 @@ impl Client {
         let discovered = retry::with_backoff(&endpoints, self.timeout, Repeat::Read, &mut backoff, attempt).await;
         *self.discovery_backoff.lock().unwrap_or_else(PoisonError::into_inner) = backoff;
         let discovered = discovered?;
-        // Replicas of version 0.1.0 report no member endpoints.
+        // A replica that is not bootstrapped reports no members.
         if !discovered.is_empty() {
             self.endpoints.set_discovered(&discovered)?;
         }
         Ok(self.endpoints.addresses())
     }
 
-    /// Returns each endpoint's address with its status or an error message, in endpoint order. All endpoints are
-    /// queried concurrently, without retries.
-    pub async fn statuses(&self) -> Vec<(String, Result<ReplicaStatus, String>)> {
-        let statuses = self.statuses_coded().await.into_iter();
-        statuses.map(|(addr, status)| (addr, status.map_err(|failure| failure.message))).collect()
-    }
-
-    /// Like [`Client::statuses`], but a denial has the code `PermissionDenied`.
-    #[doc(hidden)]
-    pub async fn statuses_coded(&self) -> Vec<(String, Result<ReplicaStatus, Diagnostic>)> {
+    /// Returns each endpoint's address with its status or its failure, in endpoint order. All endpoints are queried
+    /// concurrently, without retries. A denial has the code `PermissionDenied`.
+    pub async fn statuses(&self) -> Vec<(String, Result<ReplicaStatus, Diagnostic>)> {
         let ask = async |endpoint: &Endpoint| {
             let status = match transport::status(endpoint, self.timeout).await {
                 Ok(status) => Ok(status),

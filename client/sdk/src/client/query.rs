@@ -2,11 +2,10 @@
 
 use std::sync::PoisonError;
 
-use unum_proto::model::{Query, SqlSession, Value};
+use unum_proto::model::{DiagnosticCode, Query, SqlSession, Value};
 
 use super::Client;
 use crate::attempt::Time;
-use crate::error_code::{ErrorCode, LastFailure, QueryError};
 use crate::result::QueryResult;
 use crate::retry::Repeat;
 use crate::transport::{self, Endpoint};
@@ -24,7 +23,7 @@ impl Client {
     /// write acknowledged before the call.
     ///
     /// # Errors
-    /// - [`Error::Refused`] if the statement is invalid.
+    /// - [`Error::Statement`] if the statement is invalid or fails.
     /// - [`Error::NotPermitted`] if authentication or authorization fails.
     /// - [`Error::Unreachable`] if no replica is reachable.
     /// - [`Error::Deadline`] on a timeout, for example without a quorum.
@@ -37,24 +36,12 @@ impl Client {
     /// [`to_value`](crate::to_value) converts any serializable type.
     ///
     /// # Errors
-    /// Those of [`Client::query`], and [`Error::Refused`] if the numbers of values and placeholders differ.
+    /// Those of [`Client::query`], and [`Error::Statement`] if the numbers of values and placeholders differ.
     pub async fn query_with(
         &self,
         sql: &str,
         parameters: impl IntoIterator<Item = Value>,
     ) -> Result<QueryResult, Error> {
-        Ok(self.execute(sql, parameters).await?)
-    }
-
-    /// Like [`Client::query_with`], but the error has an [`ErrorCode`].
-    ///
-    /// # Errors
-    /// The same failures as [`Client::query_with`]. The `?` operator converts a [`QueryError`] to an [`Error`].
-    pub async fn execute(
-        &self,
-        sql: &str,
-        parameters: impl IntoIterator<Item = Value>,
-    ) -> Result<QueryResult, QueryError> {
         let session = self.sql_session();
         let result = self.send_statement(sql, parameters.into_iter().collect(), session.clone()).await?;
         // Replicas do not store sessions, so keep the changes and send them with the next statement.
@@ -83,7 +70,7 @@ impl Client {
         sql: &str,
         parameters: Vec<Value>,
         session: SqlSession,
-    ) -> Result<Query, QueryError> {
+    ) -> Result<Query, Error> {
         let query = Query {
             // Always send an idempotency key, because only the replica knows whether the statement makes a change.
             change_key: format!("{:032x}", rand::random::<u128>()),
@@ -93,10 +80,10 @@ impl Client {
             user: self.user.clone(),
             parameters,
             ..Query::new(sql.to_owned(), 0)
-                .map_err(|too_long| QueryError::with_code(ErrorCode::LimitExceeded, too_long.into()))?
+                .map_err(|too_long| Error::statement(DiagnosticCode::LimitExceeded, too_long))?
         };
         transport::check_size(&query)
-            .map_err(|too_large| QueryError::with_code(ErrorCode::LimitExceeded, too_large))?;
+            .map_err(|too_large| Error::statement(DiagnosticCode::LimitExceeded, too_large))?;
         Ok(query)
     }
 
@@ -105,14 +92,12 @@ impl Client {
         sql: &str,
         parameters: Vec<Value>,
         session: SqlSession,
-    ) -> Result<transport::RawResult, QueryError> {
+    ) -> Result<transport::RawResult, Error> {
         let query = &self.statement(sql, parameters, session)?;
-        let last = &LastFailure::default();
         let attempt =
-            |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time, last).await };
+            |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time).await };
         let repeat = if only_reads(sql) { Repeat::Read } else { Repeat::Idempotent };
-        let result = retry::over_endpoints(&self.endpoints, self.timeout, repeat, attempt).await;
-        let result = result.map_err(|error| QueryError::new(error, last, sql))?;
+        let result = retry::over_endpoints(&self.endpoints, self.timeout, repeat, attempt).await?;
         self.session.observe(result.header.revision);
         Ok(result)
     }

@@ -1,9 +1,7 @@
-//! The columns that feature level 4 appends to the `config` table.
-
-use std::sync::Arc;
+//! The columns of the `config` table that describe how a setting is stored.
 
 use unum_proto::model::secrets::is_secret_value;
-use unum_proto::model::{CONFIG_COLUMNS, Invalid, MASK, TableSnapshot, Value};
+use unum_proto::model::{Invalid, MASK, TableSnapshot, Value};
 use unum_proto::schemas::current::CONFIG;
 
 use super::ConfigEntry;
@@ -26,8 +24,7 @@ pub struct SettingFacts {
     pub is_transactional: bool,
 }
 
-/// Like [`config_table`](super::config_table), with the facts of each setting. A publisher omits them below feature
-/// level 4, so push the table again when [`Publisher::feature_level`](crate::Publisher::feature_level) rises.
+/// Like [`config_table`](super::config_table), with the facts of each setting.
 ///
 /// # Errors
 /// Only if the built-in schema is invalid. Rows are validated when they are pushed.
@@ -46,34 +43,21 @@ pub fn config_table_with_facts(
     Ok(rows.fold(Table::new(CONFIG.name, CONFIG.columns)?, Table::row).snapshot())
 }
 
-/// Removes the columns for which a replica before version 0.4.0 would reject the table.
-pub(crate) fn remove_facts(table: &mut TableSnapshot) {
-    let names = table.schema.columns.iter().map(|column| column.name.as_str());
-    if table.schema.name.as_str() == CONFIG.name && names.eq(CONFIG.columns.iter().map(|(name, ..)| *name)) {
-        Arc::make_mut(&mut table.schema).columns.truncate(CONFIG_COLUMNS.len());
-        table.rows.iter_mut().for_each(|row| row.truncate(CONFIG_COLUMNS.len()));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{ConfigType, config_table};
+    use crate::config::ConfigType;
 
     #[test]
-    fn persisted_secrets_are_masked_and_removing_the_facts_leaves_the_released_table() {
+    fn persisted_secrets_are_masked() {
         let settings =
             [("db.password", "hush"), ("url", "mysql://user:hush@host"), ("hz", "20")].map(|(key, value)| {
                 let facts = SettingFacts { persisted: Some(value.into()), ..SettingFacts::default() };
                 (ConfigEntry::new(key, "1", ConfigType::Text), facts)
             });
-        let mut table = config_table_with_facts(settings.clone()).unwrap();
+        let table = config_table_with_facts(settings).unwrap();
         let position = table.schema.position("persisted_value").unwrap();
         let persisted: Vec<Value> = table.rows.iter().map(|row| row[position].clone()).collect();
         assert_eq!(persisted, [MASK, MASK, "20"].map(Value::from));
-
-        remove_facts(&mut table);
-        let released = config_table(settings.map(|(entry, _)| entry)).unwrap();
-        assert_eq!((table.schema, table.rows), (released.schema, released.rows));
     }
 }

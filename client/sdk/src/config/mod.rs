@@ -21,7 +21,6 @@ use unum_proto::model::secrets::{is_secret, is_secret_value};
 pub use unum_proto::model::{CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigType, MASK, ReportDetails};
 use unum_proto::model::{Invalid, Row, TableSnapshot, Value};
 
-pub(crate) use self::facts::remove_facts;
 pub use self::facts::{SettingFacts, config_table_with_facts};
 pub(crate) use self::in_memory::{InMemory, Reset, WholeMessages};
 pub use self::initial::InitialSettings;

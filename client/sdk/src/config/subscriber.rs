@@ -238,8 +238,7 @@ impl Subscriber {
             if is_new {
                 tracing::warn!(%change, key, ?outcome, "cannot apply the setting yet; it stays pending");
             }
-            // A cluster at a lower level would count the report as a failure.
-            is_new && self.context.level >= Some(FeatureLevel::V4)
+            is_new
         });
         deferrals
     }

@@ -106,9 +106,9 @@ impl Plan {
 impl Bases {
     /// Compares tables with their bases. Returns the plan and all tables; those that are [`Fallback::Full`] must be
     /// sent in full. The push counts as unanswered until [`Bases::acknowledged`].
-    pub(super) fn plan(&mut self, tables: Vec<TableSnapshot>, level: FeatureLevel) -> (Plan, Vec<Fallback>) {
+    pub(super) fn plan(&mut self, tables: Vec<TableSnapshot>) -> (Plan, Vec<Fallback>) {
         let follows_unanswered = std::mem::replace(&mut self.has_unanswered, true);
-        let sends_deltas = level >= FeatureLevel::V2 && self.pause == 0;
+        let sends_deltas = self.pause == 0;
         self.pause = self.pause.saturating_sub(1);
         // Invalid tables are sent in full, so that the validation of full snapshots reports the error.
         let names: HashSet<_> = tables.iter().map(|table| &table.schema.name).collect();
@@ -202,9 +202,6 @@ mod tests {
 
     use super::*;
 
-    const V1: FeatureLevel = FeatureLevel::V1;
-    const V2: FeatureLevel = FeatureLevel::V2;
-
     fn table(name: &str, value: impl Into<Value>) -> TableSnapshot {
         let schema = TableSchema::of(name, &[("a", DataType::Int64, "")]).unwrap();
         TableSnapshot::new(schema.into(), vec![vec![value.into()]], 1)
@@ -217,8 +214,8 @@ mod tests {
         unchanged.chain(deltas).collect::<Vec<_>>().join(" ")
     }
 
-    fn push(bases: &mut Bases, tables: &[TableSnapshot], level: FeatureLevel, revision: u64) -> String {
-        let (plan, _) = bases.plan(tables.to_vec(), level);
+    fn push(bases: &mut Bases, tables: &[TableSnapshot], revision: u64) -> String {
+        let (plan, _) = bases.plan(tables.to_vec());
         let references = references(&plan);
         bases.acknowledged(plan, &[], revision, &[TableRefusal::new("refused", "")]);
         references
@@ -228,19 +225,19 @@ mod tests {
     fn only_acknowledged_snapshots_are_used_as_delta_bases() {
         let mut bases = Bases::default();
         let tables = |b: i64| [table("a", 1), table("b", b), table("refused", 1), table("log", 1).added(Kept::ALL)];
-        assert_eq!(push(&mut bases, &tables(1), V1, 5), "");
-        assert_eq!(push(&mut bases, &tables(2), V1, 6), "a=5");
-        assert_eq!(push(&mut bases, &tables(2), V1, 7), "a=5 b=6");
-        assert_eq!(push(&mut bases, &tables(3), V2, 8), "a=5 b+6");
-        assert_eq!(push(&mut bases, &tables(4), V2, 9), "a=5 b+8");
+        assert_eq!(push(&mut bases, &tables(1), 5), "");
+        assert_eq!(push(&mut bases, &tables(2), 6), "a=5 b+5");
+        assert_eq!(push(&mut bases, &tables(2), 7), "a=5 b=6");
+        assert_eq!(push(&mut bases, &tables(3), 8), "a=5 b+6");
+        assert_eq!(push(&mut bases, &tables(4), 9), "a=5 b+8");
     }
 
     #[test]
     fn full_push_fallback_contains_the_original_tables() {
         let mut bases = Bases::default();
-        push(&mut bases, &[table("a", Value::Null), table("b", 1)], V2, 5);
+        push(&mut bases, &[table("a", Value::Null), table("b", 1)], 5);
         let tables = vec![table("a", Value::Null), table("new", 1), table("b", Value::Null)];
-        let (plan, fallback) = bases.plan(tables.clone(), V2);
+        let (plan, fallback) = bases.plan(tables.clone());
         assert_eq!(references(&plan), "a=5 b+5");
         assert_eq!(fallback.into_iter().map(TableSnapshot::from).collect::<Vec<_>>(), tables);
     }
@@ -254,20 +251,18 @@ mod tests {
             vec![TableSnapshot { schema: other.into(), ..table("a", 1) }],
         ] {
             let mut bases = Bases::default();
-            push(&mut bases, &[table("a", 1)], V2, 5);
-            assert_eq!(push(&mut bases, &tables, V2, 6), "");
+            push(&mut bases, &[table("a", 1)], 5);
+            assert_eq!(push(&mut bases, &tables, 6), "");
         }
     }
 
     #[test]
     fn no_table_is_declared_unchanged_after_an_unanswered_push() {
-        for (level, expected) in [(V1, ""), (V2, "a+5")] {
-            let mut bases = Bases::default();
-            push(&mut bases, &[table("a", 1)], level, 5);
-            bases.plan(vec![table("a", 2)], level);
-            assert_eq!(push(&mut bases, &[table("a", 1)], level, 7), expected);
-            assert_eq!(push(&mut bases, &[table("a", 1)], level, 8), "a=7");
-        }
+        let mut bases = Bases::default();
+        push(&mut bases, &[table("a", 1)], 5);
+        bases.plan(vec![table("a", 2)]);
+        assert_eq!(push(&mut bases, &[table("a", 1)], 7), "a+5");
+        assert_eq!(push(&mut bases, &[table("a", 1)], 8), "a=7");
     }
 
     #[test]
@@ -275,11 +270,11 @@ mod tests {
         let mut bases = Bases::default();
         let mut sends_delta = |value: &i64| {
             let tables = [table("a", *value)];
-            let (mut plan, _) = bases.plan(tables.to_vec(), V2);
+            let (mut plan, _) = bases.plan(tables.to_vec());
             let is_delta = !plan.deltas.is_empty();
             if is_delta {
                 bases.rejected();
-                (plan, _) = bases.plan(tables.to_vec(), V2);
+                (plan, _) = bases.plan(tables.to_vec());
             }
             bases.acknowledged(plan, &[], 1, &[]);
             is_delta

@@ -27,7 +27,7 @@ impl Publisher {
 }
 
 impl ColumnTypes {
-    /// Returns those of the `columns` that are TEXT in the cluster. A replica before version 0.5.0 reports none.
+    /// Returns those of the `columns` that are TEXT in the cluster.
     ///
     /// # Errors
     /// If no replica answers in time, or the caller may not act as the node.

@@ -87,7 +87,6 @@ pub struct Publisher {
     bases: Bases,
     /// The notes of the last acknowledgement.
     noted: Vec<String>,
-    feature_level: FeatureLevel,
     timeout: Duration,
     /// Shared by registrations and pushes.
     backoff: Backoff,
@@ -119,7 +118,6 @@ impl Publisher {
             unsettled: None,
             bases: Bases::default(),
             noted: Vec::new(),
-            feature_level: FeatureLevel::V1,
             timeout,
             stream: Mutex::new(None),
             contact: watch::Sender::new(None),
@@ -199,13 +197,8 @@ impl Publisher {
         &self.node
     }
 
-    /// Returns the cluster's feature level as of the last registration or push, or level 1 before the first.
-    pub fn feature_level(&self) -> FeatureLevel {
-        self.feature_level
-    }
-
     /// Whether a push was rejected because another publisher has registered or the node was removed. Pushes then fail
-    /// until [`Publisher::register`] succeeds. Replicas before version 0.4.0 do not report this.
+    /// until [`Publisher::register`] succeeds.
     pub fn has_lost_lease(&self) -> bool {
         self.has_lost_lease
     }
@@ -328,8 +321,8 @@ impl Publisher {
     /// Releases the lease and removes the node with its rows, like `DROP NODE`, so that its absence raises no alert.
     /// This needs only the privilege to push.
     ///
-    /// Returns whether the node was removed. It stays if this publisher is not registered, if another one has
-    /// registered since, or if the cluster is below feature level 4.
+    /// Returns whether the node was removed. It stays if this publisher is not registered, or if another one has
+    /// registered since.
     ///
     /// # Errors
     /// If no replica confirms the removal in time. The node may then remain, and go down.
@@ -355,10 +348,8 @@ impl Publisher {
         let registered =
             registration::register(&self.endpoints, &mut self.backoff, &wanted, &self.lease_remedy, deadline).await;
         self.draw_pace();
-        let (epoch, level) = registered?;
+        let epoch = registered?;
         (self.epoch, self.sequence, self.has_lost_lease) = (Some(epoch), 0, false);
-        // A replica before version 0.4.0 reports its level only for pushes.
-        self.feature_level = self.feature_level.max(level);
         self.bases = Bases::default();
         Ok(epoch)
     }

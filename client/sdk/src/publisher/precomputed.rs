@@ -14,7 +14,7 @@ impl Publisher {
     #[doc(hidden)]
     pub fn take_bases<'a>(&mut self, tables: impl Iterator<Item = &'a TableName>) -> Option<Vec<(u64, bool)>> {
         let stored: Option<Vec<_>> = tables.map(|table| self.bases.stored(table)).collect();
-        let stored = stored.filter(|_| self.feature_level >= FeatureLevel::V2)?;
+        let stored = stored?;
         self.bases = Bases::default();
         Some(stored)
     }

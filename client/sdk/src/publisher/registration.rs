@@ -19,7 +19,7 @@ use crate::{Error, retry};
 /// because the first request only fetches the latest epoch.
 const REQUESTS_PER_ENDPOINT: usize = 2;
 
-/// Acquires the lease on the node and returns the new epoch with the cluster's feature level.
+/// Acquires the lease on the node and returns the new epoch.
 ///
 /// # Errors
 /// [`Error::NameHeld`] if another publisher holds the lease. The message ends with `remedy`.
@@ -29,7 +29,7 @@ pub(super) async fn register(
     wanted: &Registration,
     remedy: &str,
     deadline: Instant,
-) -> Result<(u64, FeatureLevel), Error> {
+) -> Result<u64, Error> {
     let last = &AtomicU64::new(0);
     let attempt = |endpoint: Endpoint, time: Time| async move {
         let until = Instant::now() + time.share;
@@ -37,7 +37,7 @@ pub(super) async fn register(
             let registration = Registration { after: Some(last.load(Ordering::Relaxed)), ..wanted.clone() };
             let rest = until.saturating_duration_since(Instant::now());
             match transport::register(&endpoint, &registration, rest).await? {
-                (Err(NotRegistered::Late(newer)), _) => last.store(newer, Ordering::Relaxed),
+                Err(NotRegistered::Late(newer)) => last.store(newer, Ordering::Relaxed),
                 registered => return Ok(registered),
             }
         }
@@ -46,8 +46,8 @@ pub(super) async fn register(
     // Retrying is safe: if a successful reply is lost, the next attempt learns that epoch and registers after it.
     let time = deadline.saturating_duration_since(Instant::now());
     match retry::with_backoff(endpoints, time, Repeat::Read, backoff, attempt).await? {
-        (Ok(epoch), level) => Ok((epoch, level)),
-        (Err(NotRegistered::Held(held)), _) => Err(Error::NameHeld(format!("{held}. {remedy}"))),
-        (Err(NotRegistered::Late(_)), _) => unreachable!("it is asked again"),
+        Ok(epoch) => Ok(epoch),
+        Err(NotRegistered::Held(held)) => Err(Error::NameHeld(format!("{held}. {remedy}"))),
+        Err(NotRegistered::Late(_)) => unreachable!("it is asked again"),
     }
 }

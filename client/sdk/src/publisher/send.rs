@@ -10,7 +10,6 @@ use unum_proto::model::{DeltaPush, FeatureLevel, Push, PushOutcome, TableName, T
 use super::bases::{Fallback, Plan};
 use super::{Ack, Publisher, parts};
 use crate::attempt::{Attempt, Time};
-use crate::config::remove_facts;
 use crate::retry::Repeat;
 use crate::transport::{Endpoint, Endpoints, PublishStream, no_answer};
 use crate::{Error, retry};
@@ -47,10 +46,7 @@ impl Publisher {
             // Rare steps are boxed, because every push copies this future.
             None => Box::pin(self.register_until(deadline)).await?,
         };
-        if self.feature_level < FeatureLevel::V4 {
-            tables.iter_mut().for_each(remove_facts);
-        }
-        let (plan, tables) = self.bases.plan(tables, self.feature_level);
+        let (plan, tables) = self.bases.plan(tables);
         let fallback = if plan.has_references() { tables.clone() } else { Vec::new() };
         let in_full = tables.into_iter().filter(|table| matches!(table, Fallback::Full(_))).map(Into::into).collect();
         let parts::Pushes { before, last, mut refused } = parts::of(in_full, plan.delta_bytes());
@@ -156,7 +152,6 @@ impl Publisher {
         let sent = retry::with_backoff(&self.endpoints, time, Repeat::Idempotent, &mut self.backoff, attempt).await;
         self.draw_pace();
         if let Some(stream) = self.stream.get_mut() {
-            self.feature_level = stream.feature_level;
             self.has_lost_lease |= std::mem::take(&mut stream.has_lost_lease);
         }
         if let Ok(Some(Ack { revision, notes, .. })) = &sent {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{self as types, DataType as ArrowType, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use unum_proto::fallback;
 use unum_proto::model::{Cells, DataType, Diagnostic, ReplicaId, ResultFooter, ResultHeader, Value, ValueRef};
 
 use crate::Error;
@@ -51,8 +50,8 @@ impl From<RawResult> for QueryResult {
             nodes_up: raw.header.nodes_up,
             nodes_total: raw.header.nodes_total,
             elapsed: raw.footer.elapsed,
-            warnings: raw.footer.warnings,
-            diagnostics: raw.diagnostics,
+            warnings: raw.footer.warnings.iter().map(Diagnostic::to_string).collect(),
+            diagnostics: raw.footer.warnings,
         }
     }
 }
@@ -61,8 +60,7 @@ impl QueryResult {
     /// A result made of one batch, for tests of code that consumes results.
     #[doc(hidden)]
     pub fn from_batch(header: ResultHeader, footer: ResultFooter, batch: RecordBatch) -> Self {
-        let diagnostics = footer.warnings.iter().map(|text| fallback::warning(text)).collect();
-        RawResult { header, footer, diagnostics, schema: batch.schema(), rows: Rows::Batches(vec![batch]) }.into()
+        RawResult { header, footer, schema: batch.schema(), rows: Rows::Batches(vec![batch]) }.into()
     }
 
     /// Returns the number of rows.

@@ -23,8 +23,6 @@ const SETTINGS_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// What a message says about its pending values, besides the values themselves.
 #[derive(Debug, Default)]
 pub(crate) struct ConfigContext {
-    /// The cluster's feature level; `None` without a message.
-    pub(crate) level: Option<FeatureLevel>,
     pub(crate) unconfirmed: Vec<ChangeId>,
     confirm_within: Duration,
     cluster: Option<ClusterId>,
@@ -47,7 +45,6 @@ impl ConfigContext {
             ((change, value.key.clone()), Rollback { removes_override, undoes, may_be_unapplied })
         });
         Self {
-            level: Some(FeatureLevel::new(message.feature_level)),
             unconfirmed: message.unconfirmed.iter().copied().map(ChangeId::from).collect(),
             confirm_within: Duration::from_secs(message.confirm_within_s.into()),
             cluster,
@@ -140,10 +137,6 @@ pub(crate) async fn read_settings(
     let read = tokio::time::timeout(time, client.read(request)).await;
     match read.map_err(|_| Attempt::Retry(no_answer(endpoint, time)))? {
         Ok(reply) => Ok(reply.into_inner()),
-        Err(status) if status.code() == Code::Unimplemented => Err(Attempt::Final(Error::Refused(format!(
-            "{} cannot read settings; use a replica with version 0.5.0 or later",
-            endpoint.addr
-        )))),
         Err(status) => Err(to_attempt(endpoint, &status)),
     }
 }

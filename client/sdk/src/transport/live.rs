@@ -10,7 +10,7 @@ use unum_proto::wire::live_query_client::LiveQueryClient;
 use unum_proto::wire::{FollowReply, FollowRequest};
 
 use super::Endpoint;
-use super::status::{is_unserved, late, to_attempt};
+use super::status::{late, to_attempt_at_query};
 use crate::Error;
 use crate::attempt::{Attempt, Time};
 
@@ -20,6 +20,7 @@ const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct LiveStream {
     pub(crate) endpoint: Endpoint,
+    sql: String,
     replies: Streaming<FollowReply>,
     silence_max: Duration,
 }
@@ -35,13 +36,8 @@ impl LiveStream {
         let request = FollowRequest { query: Some(query.into()), resume_token: resume_token.to_owned() };
         let mut client = LiveQueryClient::new(endpoint.channel.clone()).max_decoding_message_size(BATCH_BYTES_MAX);
         match timeout(time.share, client.follow(request)).await {
-            Ok(Ok(replies)) => Ok(Self { endpoint, replies: replies.into_inner(), silence_max: time.rest }),
-            Ok(Err(status)) if is_unserved(&status, "LiveQuery") => Err(Attempt::Unsupported(format!(
-                "{} does not serve live queries to this client; use a replica with version 0.5.0 or later, and a \
-                 user's credentials instead of a node's certificate",
-                endpoint.addr
-            ))),
-            Ok(Err(status)) => Err(to_attempt(&endpoint, &status)),
+            Ok(Ok(replies)) => Ok(Self { endpoint, sql: query.sql.clone(), replies: replies.into_inner(), silence_max: time.rest }),
+            Ok(Err(status)) => Err(to_attempt_at_query(&endpoint, &status, &query.sql)),
             Err(_) => Err(late(&endpoint, time.share)),
         }
     }
@@ -59,7 +55,7 @@ impl LiveStream {
                 Ok(Err(status)) if status.code() == Code::Unauthenticated => {
                     return Err(Attempt::Retry(format!("{addr}: {}", status.message())));
                 }
-                Ok(Err(status)) => return Err(to_attempt(&self.endpoint, &status)),
+                Ok(Err(status)) => return Err(to_attempt_at_query(&self.endpoint, &status, &self.sql)),
                 Err(_) => return Err(late(&self.endpoint, self.silence_max)),
             };
             bytes += reply.encoded_len();

@@ -18,8 +18,8 @@ use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
 use unum_proto::model::limits::{LOOKUP_BYTES_MAX, MESSAGE_BYTES_MAX};
-use unum_proto::model::{Cells, DataType, Query};
-use unum_proto::net::{diagnostic, error_number};
+use unum_proto::model::{ResultFooter, Cells, DataType, Query};
+use unum_proto::net::diagnostic;
 use unum_proto::wire::look_up_reply::Outcome;
 use unum_proto::wire::query_client::QueryClient;
 use unum_proto::wire::{FoundRows, LookUpReply, LookUpRequest, QueryRequest, SentBack};
@@ -313,7 +313,7 @@ async fn replies(
                 if let Some(sent) = failure.diagnostic {
                     status = diagnostic::attach(status, sent);
                 }
-                Err(error_number::attach(status, failure.error_number))
+                Err(status)
             }
             None => Ok(Reply::SentBack(SentBack::Unspecified)),
         };
@@ -369,9 +369,9 @@ impl Columns {
     fn read(self, found: FoundRows) -> Result<RawResult, String> {
         let header = found.header.ok_or("the result has no header")?.into();
         let footer = found.footer.ok_or("the result has no footer")?;
-        let (footer, diagnostics) = footer.into_parts().map_err(|e| e.to_string())?;
+        let footer = ResultFooter::try_from(footer).map_err(|e| e.to_string())?;
         let cells = Cells::parse(found.values, &self.types, footer.rows).map_err(|e| e.to_string())?;
-        Ok(RawResult { header, footer, diagnostics, schema: self.schema, rows: Rows::Cells(cells, self.types) })
+        Ok(RawResult { header, footer, schema: self.schema, rows: Rows::Cells(cells, self.types) })
     }
 }
 

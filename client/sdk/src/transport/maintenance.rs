@@ -12,7 +12,7 @@ use unum_proto::wire::upgrade_client::UpgradeClient;
 use super::Endpoint;
 use super::admin::client;
 use super::download::Download;
-use super::status::{late, to_attempt, to_attempt_if_served};
+use super::status::{late, to_attempt};
 use crate::Error;
 use crate::attempt::Attempt;
 use crate::backup::Header;
@@ -29,7 +29,7 @@ pub(crate) async fn init(endpoint: &Endpoint, time: Duration) -> Result<String, 
 pub(crate) async fn upgrade_status(endpoint: &Endpoint, time: Duration) -> Result<UpgradeStatus, Attempt> {
     let mut client = UpgradeClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.status(wire::UpgradeStatusRequest {})).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(endpoint, &status))?;
     Ok(reply.into_inner().into())
 }
 
@@ -41,12 +41,8 @@ pub(crate) async fn finalize_upgrade(
 ) -> Result<FeatureLevel, Attempt> {
     let mut client = UpgradeClient::new(endpoint.channel.clone());
     let reply = tokio::time::timeout(time, client.finalize(wire::FinalizeRequest { user })).await;
-    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| upgrade_failed(endpoint, &status))?;
+    let reply = reply.map_err(|_| late(endpoint, time))?.map_err(|status| to_attempt(endpoint, &status))?;
     Ok(FeatureLevel::new(reply.into_inner().feature_level))
-}
-
-fn upgrade_failed(endpoint: &Endpoint, status: &Status) -> Attempt {
-    to_attempt_if_served(endpoint, status, "Upgrade", "the upgrade commands")
 }
 
 /// A backup that is being downloaded.

@@ -21,17 +21,23 @@ use crate::attempt::Attempt;
 /// little from sharing.
 const SHARED_BYTES_MAX: usize = 2048;
 
-/// Requests the lease on a node name. Also returns the cluster's feature level.
+/// Requests the lease on a node name.
 pub(crate) async fn register(
     endpoint: &Endpoint,
     registration: &Registration,
     time: Duration,
-) -> Result<(Registered, FeatureLevel), Attempt> {
+) -> Result<Registered, Attempt> {
     let mut client = client(&endpoint.channel);
     let reply = answered(endpoint, time, client.register(wire::RegisterRequest::from(registration))).await?;
-    let level = FeatureLevel::new(reply.feature_level);
-    let registered = reply.into_registered().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))?;
-    Ok((registered, level))
+
+    // Such a cluster would show restricted tables to every reader, and reject built-in columns.
+    let (level, needed) = (FeatureLevel::new(reply.feature_level), FeatureLevel::PUBLISHER_MIN);
+    if level < needed {
+        return Err(Attempt::Final(Error::Refused(format!(
+            "the cluster is at feature level {level}, and this client needs level {needed}; run `unum upgrade finalize`"
+        ))));
+    }
+    reply.into_registered().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))
 }
 
 /// Releases the lease and returns whether `epoch` still held it. With `remove`, returns whether the node is removed.
@@ -61,8 +67,8 @@ async fn answered<T>(
 #[derive(Debug)]
 pub(crate) struct PublishStream {
     pub(crate) endpoint: Endpoint,
-    /// The cluster's feature level according to the last reply.
-    pub(crate) feature_level: FeatureLevel,
+    /// Whether a push has been answered on this stream.
+    has_reply: bool,
     /// Whether the last reply rejected the push for its epoch.
     pub(crate) has_lost_lease: bool,
     pushes: mpsc::Sender<wire::Push>,
@@ -85,7 +91,7 @@ impl PublishStream {
             .into_inner();
         Ok(Self {
             endpoint: endpoint.clone(),
-            feature_level: FeatureLevel::V1,
+            has_reply: false,
             has_lost_lease: false,
             pushes,
             replies,
@@ -101,11 +107,10 @@ impl PublishStream {
         (!ended).then_some(self)
     }
 
-    /// Whether a push may use the connection's shared stream. This requires feature level 3, because older replicas
-    /// process a stream's pushes one at a time. The level is learned from a reply on the publisher's own stream, so an
-    /// unauthorized publisher cannot keep breaking the shared stream.
+    /// Whether a push may use the connection's shared stream. This requires a reply on the publisher's own stream, so
+    /// that an unauthorized publisher cannot keep breaking the shared stream.
     fn may_share(&self, DeltaPush { push, deltas, .. }: &DeltaPush) -> bool {
-        self.feature_level >= FeatureLevel::V3
+        self.has_reply
             && push.tables.is_empty()
             && (1..=SHARED_BYTES_MAX).contains(&deltas.iter().map(TableDelta::bytes_at_most).sum())
     }
@@ -130,7 +135,7 @@ impl PublishStream {
             let what = format!("{addr}: received a reply to push {}, expected {}", reply.sequence, push.sequence);
             return Err(Attempt::Final(Error::Protocol(what)));
         }
-        self.feature_level = FeatureLevel::new(reply.feature_level);
+        self.has_reply = true;
         endpoints.with_link(|link| link.set_pace(f64::from(reply.pace_percent) / 100.0));
         self.has_lost_lease =
             matches!(&reply.result, Some(wire::push_reply::Result::Refused(refused)) if refused.lease_lost);

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use unum_proto::model::limits::WAIT_MS_MAX;
-use unum_proto::model::{Query, ResultHeader};
+use unum_proto::model::{ResultFooter, Query, ResultHeader};
 use unum_proto::wire::{QueryReply, QueryRequest};
 
 use super::arrow_result::Schemas;
@@ -22,7 +22,6 @@ use super::unplanned::Planning;
 use super::{Endpoint, arrow_result};
 use crate::Error;
 use crate::attempt::{Attempt, Time};
-use crate::error_code::LastFailure;
 
 /// Extra time that the client waits after the timeout, so that it receives the replica's timeout error, which names the
 /// cause.
@@ -47,24 +46,15 @@ const REFUSAL_PAUSE: Duration = Duration::from_millis(30);
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Runs a query at one endpoint. The result must begin within `time.share` and end within `time.rest`.
-///
-/// `last` is set to what the replica reports about a failure.
 pub(crate) async fn execute(
     endpoint: &Endpoint,
     query: &Query,
-    time: Time,
-    last: &LastFailure,
+    time: Time
 ) -> Result<RawResult, Attempt> {
-    last.set_number(0);
-    match run(endpoint, query, time, last).await {
+    match run(endpoint, query, time).await {
         Err(Attempt::Unknown(why)) if Box::pin(is_dead(&endpoint.addr)).await => Err(Attempt::Died(why)),
         done => done,
     }
-}
-
-fn failed(endpoint: &Endpoint, status: &tonic::Status, last: &LastFailure) -> Attempt {
-    last.set(status);
-    to_attempt_at_statement(endpoint, status)
 }
 
 /// Whether the replica's process has exited, as opposed to being unreachable.
@@ -89,7 +79,7 @@ pub(super) async fn is_dead(addr: &str) -> bool {
     tokio::time::timeout(REFUSAL_WAIT, refused).await.unwrap_or(false)
 }
 
-async fn run(endpoint: &Endpoint, query: &Query, time: Time, last: &LastFailure) -> Result<RawResult, Attempt> {
+async fn run(endpoint: &Endpoint, query: &Query, time: Time) -> Result<RawResult, Attempt> {
     let (channel, schemas, lookups) = (&endpoint.channel, &endpoint.schemas, &endpoint.lookups);
     let started = Instant::now();
     let answer = match time.after_death {
@@ -104,9 +94,9 @@ async fn run(endpoint: &Endpoint, query: &Query, time: Time, last: &LastFailure)
     };
     match answer {
         Answer::Found(result) => Ok(*result),
-        Answer::Failed(status) => Err(failed(endpoint, &status, last)),
+        Answer::Failed(status) => Err(to_attempt_at_statement(endpoint, &status, &query.sql)),
         // Boxed, because callers move this future several times, even for a lookup.
-        Answer::SentBack(planning) => Box::pin(run_execute(endpoint, query, started, time, planning, last)).await,
+        Answer::SentBack(planning) => Box::pin(run_execute(endpoint, query, started, time, planning)).await,
     }
 }
 
@@ -115,8 +105,7 @@ async fn run_execute(
     query: &Query,
     started: Instant,
     time: Time,
-    planning: Option<Planning>,
-    last: &LastFailure,
+    planning: Option<Planning>
 ) -> Result<RawResult, Attempt> {
     let left = |time: Duration| time.saturating_sub(started.elapsed()).max(TIME_MIN);
     let memory_bytes_max = time.after_death.then_some(MEMORY_AFTER_DEATH);
@@ -125,11 +114,11 @@ async fn run_execute(
     let opening = Replies::open(endpoint.channel.clone(), QueryRequest::from(&query));
     let opened = tokio::time::timeout(left(time.share) + GRACE, opening).await;
     drop(planning);
-    let replies = opened.map_err(|_| late(endpoint, time.share))?.map_err(|status| failed(endpoint, &status, last))?;
+    let replies = opened.map_err(|_| late(endpoint, time.share))?.map_err(|status| to_attempt_at_statement(endpoint, &status, &query.sql))?;
     // Only a statement with a WAIT clause may extend the caller's timeout.
     let may_wait = query.sql.to_ascii_lowercase().contains("wait");
-    let mut receiver = Receiver { endpoint, replies, deadline: started + time.rest + GRACE, may_wait };
-    match receiver.receive(last).await {
+    let mut receiver = Receiver { endpoint, sql: &query.sql, replies, deadline: started + time.rest + GRACE, may_wait };
+    match receiver.receive().await {
         Some(received) => received,
         None => Err(late(endpoint, receiver.deadline - started - GRACE)),
     }
@@ -138,6 +127,7 @@ async fn run_execute(
 /// A result that is being received.
 struct Receiver<'a> {
     endpoint: &'a Endpoint,
+    sql: &'a str,
     replies: Replies,
     deadline: Instant,
     /// Whether the replica may still extend the deadline, which it can do once.
@@ -146,7 +136,7 @@ struct Receiver<'a> {
 
 impl Receiver<'_> {
     /// Receives the complete result. Returns `None` at the deadline.
-    async fn receive(&mut self, last: &LastFailure) -> Option<Result<RawResult, Attempt>> {
+    async fn receive(&mut self) -> Option<Result<RawResult, Attempt>> {
         let mut parts = Parts::default();
         loop {
             // `timeout_at` never expires while replies keep arriving.
@@ -162,7 +152,7 @@ impl Receiver<'_> {
                         self.endpoint.addr
                     ))));
                 }
-                Err(status) => return Some(Err(failed(self.endpoint, &status, last))),
+                Err(status) => return Some(Err(to_attempt_at_statement(self.endpoint, &status, self.sql))),
             };
             // A WAIT clause extends the deadline.
             if reply.extra_time_ms > 0 && std::mem::take(&mut self.may_wait) {
@@ -212,12 +202,12 @@ impl Parts {
         self.pieces.add(&buffer).map_err(|e| e.to_string())?;
         let Some(wire) = footer else { return Ok(None) };
         let header = self.header.ok_or("the result has no header")?;
-        let (footer, diagnostics) = wire.into_parts().map_err(|e| e.to_string())?;
+        let footer = ResultFooter::try_from(wire).map_err(|e| e.to_string())?;
         let (schema, batches) = match whole {
             Some(stream) => arrow_result::decode(stream, schemas).map_err(|e| e.to_string())?,
             None => self.pieces.end().map_err(|e| e.to_string())?,
         };
-        Ok(Some(RawResult { header, footer, diagnostics, schema, rows: Rows::Batches(batches) }))
+        Ok(Some(RawResult { header, footer, schema, rows: Rows::Batches(batches) }))
     }
 }
 

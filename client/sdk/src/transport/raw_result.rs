@@ -11,7 +11,6 @@ use unum_proto::model::{Cells, DataType, Diagnostic, ResultFooter, ResultHeader}
 pub(crate) struct RawResult {
     pub(crate) header: ResultHeader,
     pub(crate) footer: ResultFooter,
-    pub(crate) diagnostics: Vec<Diagnostic>,
     pub(crate) schema: SchemaRef,
     pub(crate) rows: Rows,
 }

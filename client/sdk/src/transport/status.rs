@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use rustls::CertificateError;
 use tonic::{Code, ConnectError, Status};
+use unum_proto::model::{Diagnostic, DiagnosticCode};
+use unum_proto::net::diagnostic;
+use unum_proto::syntax_error;
 
 use super::channel::{OtherCluster, TokenRejected};
 use super::{Endpoint, OptionNames};
@@ -68,37 +71,34 @@ fn pushback(status: &Status) -> Option<Duration> {
     status.metadata().get(PUSHBACK_MS)?.to_str().ok()?.parse().ok().map(Duration::from_millis)
 }
 
-/// Like [`to_attempt`], for a SQL statement. Every replica rejects an invalid or oversized statement, so earlier
+/// Like [`to_attempt`], for the query `sql`, whose failure has a diagnostic.
+pub(super) fn to_attempt_at_query(endpoint: &Endpoint, status: &Status, sql: &str) -> Attempt {
+    let attempt = to_attempt(endpoint, status);
+    let Some(mut diagnostic) = diagnostic::of(status).map(Diagnostic::from) else { return attempt };
+    match attempt {
+        Attempt::Final(Error::Refused(message)) => {
+            // The replica reports no position for an error at the end of the statement.
+            if diagnostic.code == DiagnosticCode::Syntax && diagnostic.position.is_none() {
+                diagnostic.position = syntax_error::position(&message, Some(sql));
+            }
+            diagnostic.message = message;
+            Attempt::Final(Error::Statement(Box::new(diagnostic)))
+        }
+        Attempt::Retry(why) => Attempt::Unavailable { why, code: diagnostic.code },
+        attempt => attempt,
+    }
+}
+
+/// Like [`to_attempt_at_query`], for any statement. Every replica rejects an invalid or oversized statement, so earlier
 /// attempts cannot have taken effect either. Rejections that depend on the current state use ABORTED instead.
 #[cfg(feature = "full")]
-pub(super) fn to_attempt_at_statement(endpoint: &Endpoint, status: &Status) -> Attempt {
-    match (to_attempt(endpoint, status), status.code()) {
+pub(super) fn to_attempt_at_statement(endpoint: &Endpoint, status: &Status, sql: &str) -> Attempt {
+    match (to_attempt_at_query(endpoint, status, sql), status.code()) {
         (Attempt::Final(error), Code::InvalidArgument | Code::ResourceExhausted) => Attempt::Certain(error),
         // CANCELLED from the replica means that the statement was killed or reached its session's time limit. A status
         // with a source error was generated locally, so it is excluded.
         (Attempt::Unknown(why), Code::Cancelled) if std::error::Error::source(status).is_none() => Attempt::Ended(why),
         (attempt, _) => attempt,
-    }
-}
-
-/// Like [`to_attempt`], for a `service` that version 0.1.0 lacks. Another endpoint may have been upgraded already.
-#[cfg(feature = "full")]
-pub(super) fn to_attempt_if_served(endpoint: &Endpoint, status: &Status, service: &str, feature: &str) -> Attempt {
-    if !is_unserved(status, service) {
-        return to_attempt(endpoint, status);
-    }
-    let addr = &endpoint.addr;
-    Attempt::Unsupported(format!(
-        "{addr} does not serve {feature}: the replica is too old, or this is not its client port; use a replica with \
-         version 0.2.0 or later"
-    ))
-}
-
-/// Whether the replica lacks the `service`. With authentication enabled, it denies unknown methods.
-pub(super) fn is_unserved(status: &Status, service: &str) -> bool {
-    match status.code() {
-        Code::PermissionDenied => unum_proto::fallback::is_unknown_service(status.message(), service),
-        code => code == Code::Unimplemented,
     }
 }
 
@@ -218,10 +218,7 @@ mod tests {
 
     use rustls::{AlertDescription, CertificateError, Error};
 
-    use tonic::Status;
-
-    use super::{Attempt, OptionNames, certificate_failure, connect_failure, to_attempt_if_served};
-    use crate::transport::{Dialer, Endpoints};
+    use super::{OptionNames, certificate_failure, connect_failure};
 
     #[test]
     fn refusal_by_another_host_names_the_loopback_default() {
@@ -230,20 +227,6 @@ mod tests {
         {
             let why = connect_failure(addr, &io::ErrorKind::ConnectionRefused.into(), OptionNames::OF_COMMAND);
             assert_eq!(why.contains("only on 127.0.0.1"), is_remote, "{addr}: {why}");
-        }
-    }
-
-    #[tokio::test]
-    async fn a_missing_service_is_reported_as_an_old_replica() {
-        let endpoint = Endpoints::parse(vec!["127.0.0.1:1".into()], &Dialer::default()).unwrap().current();
-        for (status, is_old) in [
-            (Status::unimplemented(""), true),
-            (Status::permission_denied("user/ann may not call unum.v1.QueryWatch/Watch"), true),
-            (Status::permission_denied("node/a/b may not call unum.v1.QueryWatch/Watch"), false),
-            (Status::permission_denied("user/ann may not read nodes"), false),
-        ] {
-            let attempt = to_attempt_if_served(&endpoint, &status, "QueryWatch", "WATCH");
-            assert_eq!(matches!(&attempt, Attempt::Unsupported(why) if why.contains("too old")), is_old, "{attempt:?}");
         }
     }
 

@@ -19,7 +19,6 @@ pub(crate) async fn text_columns(
     let found = tokio::time::timeout(time, client.find_text_columns(request)).await;
     match found.map_err(|_| Attempt::Retry(no_answer(endpoint, time)))? {
         Ok(reply) => Ok(reply.into_inner().columns),
-        Err(status) if status.code() == Code::Unimplemented => Ok(Vec::new()),
         Err(status) => Err(to_attempt(endpoint, &status)),
     }
 }

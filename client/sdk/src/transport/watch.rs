@@ -12,10 +12,9 @@ use unum_proto::wire::query_watch_client::QueryWatchClient;
 use super::Endpoint;
 use super::arrow_result::Pieces;
 use super::query::is_dead;
-use super::status::{late, to_attempt, to_attempt_if_served};
+use super::status::{late, to_attempt_at_query};
 use crate::Error;
 use crate::attempt::{Attempt, Time};
-use crate::error_code::LastFailure;
 use crate::multiset::Multiset;
 
 /// Extra time for the replica's own timeout error to arrive.
@@ -37,7 +36,6 @@ pub(crate) enum Update {
 pub(crate) struct RawBatch {
     pub(crate) header: ResultHeader,
     pub(crate) footer: ResultFooter,
-    pub(crate) diagnostics: Vec<Diagnostic>,
     pub(crate) update: Update,
     pub(crate) resume_token: String,
 }
@@ -46,6 +44,7 @@ pub(crate) struct RawBatch {
 #[derive(Debug)]
 pub(crate) struct WatchStream {
     endpoint: Endpoint,
+    sql: String,
     replies: Streaming<wire::WatchReply>,
     silence_max: Duration,
 }
@@ -56,10 +55,8 @@ impl WatchStream {
         endpoint: Endpoint,
         (query, interval): (&Query, Option<Duration>),
         resume_token: &str,
-        time: Time,
-        last: &LastFailure,
+        time: Time
     ) -> Result<Self, Attempt> {
-        last.set_number(0);
         let request = wire::WatchRequest {
             query: Some(query.into()),
             // 0 selects the default.
@@ -71,18 +68,15 @@ impl WatchStream {
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
         match timeout(time.share + GRACE, client.watch(request)).await {
-            Ok(Ok(replies)) => Ok(Self { endpoint, replies: replies.into_inner(), silence_max: time.rest }),
-            Ok(Err(status)) => {
-                last.set(&status);
-                Err(to_attempt_if_served(&endpoint, &status, "QueryWatch", "WATCH"))
-            }
+            Ok(Ok(replies)) => Ok(Self { endpoint, sql: query.sql.clone(), replies: replies.into_inner(), silence_max: time.rest }),
+            Ok(Err(status)) => Err(to_attempt_at_query(&endpoint, &status, &query.sql)),
             Err(_) => Err(late(&endpoint, time.share)),
         }
     }
 
     /// Returns the next complete batch.
-    pub(crate) async fn next(&mut self, last: &LastFailure) -> Result<RawBatch, Attempt> {
-        match self.receive(last).await {
+    pub(crate) async fn next(&mut self) -> Result<RawBatch, Attempt> {
+        match self.receive().await {
             // Report the replica's exit, so that the retry loop can stop a query that crashes one replica after
             // another.
             Err(Attempt::Unknown(why)) if is_dead(&self.endpoint.addr).await => Err(Attempt::Died(why)),
@@ -95,7 +89,7 @@ impl WatchStream {
         Attempt::Final(Error::Protocol(format!("{}: {why}", self.endpoint.addr)))
     }
 
-    async fn receive(&mut self, last: &LastFailure) -> Result<RawBatch, Attempt> {
+    async fn receive(&mut self) -> Result<RawBatch, Attempt> {
         let (mut pieces, mut bytes) = (Pieces::default(), 0);
         loop {
             let reply = match timeout(self.silence_max + GRACE, self.replies.message()).await {
@@ -103,7 +97,7 @@ impl WatchStream {
                 Ok(Ok(None)) => {
                     return Err(Attempt::Unknown(format!("{}: the watch was interrupted", self.endpoint.addr)));
                 }
-                Ok(Err(status)) => return Err(self.failed(&status, last)),
+                Ok(Err(status)) => return Err(self.failed(&status)),
                 Err(_) => return Err(late(&self.endpoint, self.silence_max)),
             };
             bytes += reply.arrow_stream.len();
@@ -118,12 +112,11 @@ impl WatchStream {
         }
     }
 
-    fn failed(&self, status: &Status, last: &LastFailure) -> Attempt {
-        last.set(status);
+    fn failed(&self, status: &Status) -> Attempt {
         match status.code() {
             // The session token has expired. A new stream logs in again.
             Code::Unauthenticated => Attempt::Retry(format!("{}: {}", self.endpoint.addr, status.message())),
-            _ => to_attempt(&self.endpoint, status),
+            _ => to_attempt_at_query(&self.endpoint, status, &self.sql),
         }
     }
 }
@@ -131,7 +124,7 @@ impl WatchStream {
 fn decode(batch: wire::WatchBatch, mut pieces: Pieces) -> Result<RawBatch, String> {
     let header = batch.header.ok_or("a watch batch has no header")?.into();
     let footer = batch.footer.ok_or("a watch batch has no footer")?;
-    let (footer, diagnostics) = footer.into_parts().map_err(|error| error.to_string())?;
+    let footer = ResultFooter::try_from(footer).map_err(|error| error.to_string())?;
     let update = if batch.is_snapshot || !batch.counts.is_empty() {
         let rows = pieces.end().and_then(|(schema, rows)| Multiset::new(&schema, &rows, &batch.counts));
         let rows = rows.map_err(|error| error.to_string())?;
@@ -139,5 +132,5 @@ fn decode(batch: wire::WatchBatch, mut pieces: Pieces) -> Result<RawBatch, Strin
     } else {
         Update::Unchanged
     };
-    Ok(RawBatch { header, footer, diagnostics, update, resume_token: batch.resume_token })
+    Ok(RawBatch { header, footer, update, resume_token: batch.resume_token })
 }

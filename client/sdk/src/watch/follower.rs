@@ -7,14 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch::Sender;
-use unum_proto::model::{Diagnostic, Query, ResultFooter, ResultHeader};
+use unum_proto::model::{DiagnosticCode, Diagnostic, Query, ResultFooter, ResultHeader};
 
 use crate::attempt::{Attempt, Time};
-use crate::error_code::{LastFailure, SCHEMA_CHANGED};
 use crate::multiset::Multiset;
 use crate::retry::{self, Repeat};
 use crate::transport::{Endpoint, Endpoints, RawBatch, Update, WatchStream};
-use crate::{Error, QueryError};
+use crate::{Error};
 
 /// The maximum number of rows in a watched result. A replica's own limit is much lower.
 const ROWS_MAX: u64 = 1_000_000;
@@ -25,7 +24,6 @@ pub(super) struct Position {
     pub(super) rows: Arc<Multiset>,
     pub(super) header: ResultHeader,
     pub(super) footer: ResultFooter,
-    pub(super) diagnostics: Vec<Diagnostic>,
     resume_token: String,
 }
 
@@ -39,7 +37,7 @@ enum Mismatch {
 impl Position {
     /// Applies a batch, and verifies the replica's guarantees.
     fn after(previous: Option<&Self>, batch: RawBatch) -> Result<Self, Mismatch> {
-        let RawBatch { header, footer, diagnostics, update, resume_token } = batch;
+        let RawBatch { header, footer, update, resume_token } = batch;
         let malformed = |why: String| Err(Mismatch::Malformed(why));
         if let Some(previous) = previous.filter(|previous| previous.header.revision > header.revision) {
             return malformed(format!(
@@ -66,7 +64,7 @@ impl Position {
         if rows.total().unsigned_abs() != footer.rows || footer.rows > ROWS_MAX {
             return malformed(format!("the result has {} rows, and the replica reports {}", rows.total(), footer.rows));
         }
-        Ok(Self { rows, header, footer, diagnostics, resume_token })
+        Ok(Self { rows, header, footer, resume_token })
     }
 }
 
@@ -86,31 +84,29 @@ impl Follower {
     pub(super) async fn connect(
         &self,
         previous: Option<&Position>,
-        mut failure: Option<Attempt>,
-        last: &LastFailure,
-    ) -> Result<(WatchStream, Position), QueryError> {
+        mut failure: Option<Attempt>
+    ) -> Result<(WatchStream, Position), Error> {
         let resume_token = previous.map_or("", |previous| previous.resume_token.as_str());
         let attempt = |endpoint: Endpoint, time: Time| {
             let failure = failure.take();
             async move {
                 failure.map_or(Ok(()), Err)?;
                 let request = (&self.query, self.interval);
-                let mut stream = WatchStream::open(endpoint, request, resume_token, time, last).await?;
-                let position = advance(&mut stream, previous, last).await?;
+                let mut stream = WatchStream::open(endpoint, request, resume_token, time).await?;
+                let position = advance(&mut stream, previous).await?;
                 Ok((stream, position))
             }
         };
-        let connected = retry::over_endpoints(&self.endpoints, self.query.timeout, Repeat::Read, attempt).await;
-        connected.map_err(|error| QueryError::new(error, last, &self.query.sql))
+        retry::over_endpoints(&self.endpoints, self.query.timeout, Repeat::Read, attempt).await
     }
 
     /// Publishes the result after each batch, until an error that failover cannot resolve.
-    pub(super) async fn run(self: Arc<Self>, mut stream: Option<WatchStream>, latest: Sender<Position>) -> QueryError {
+    pub(super) async fn run(self: Arc<Self>, mut stream: Option<WatchStream>, latest: Sender<Position>) -> Error {
         loop {
-            let (previous, last) = (latest.borrow().clone(), LastFailure::default());
+            let previous = latest.borrow().clone();
             let mut failure = None;
             if let Some(mut open) = stream.take() {
-                match advance(&mut open, Some(&previous), &last).await {
+                match advance(&mut open, Some(&previous)).await {
                     Ok(position) => {
                         latest.send_replace(position);
                         stream = Some(open);
@@ -119,7 +115,7 @@ impl Follower {
                     Err(attempt) => failure = Some(attempt),
                 }
             }
-            match self.connect(Some(&previous), failure, &last).await {
+            match self.connect(Some(&previous), failure).await {
                 Ok((open, position)) => {
                     latest.send_replace(position);
                     stream = Some(open);
@@ -132,14 +128,13 @@ impl Follower {
 
 async fn advance(
     stream: &mut WatchStream,
-    previous: Option<&Position>,
-    last: &LastFailure,
+    previous: Option<&Position>
 ) -> Result<Position, Attempt> {
-    let batch = stream.next(last).await?;
+    let batch = stream.next().await?;
     Position::after(previous, batch).map_err(|mismatch| match mismatch {
         Mismatch::Columns => {
-            last.set_number(SCHEMA_CHANGED);
-            Attempt::Final(Error::Refused("the columns of the watched result changed; start a new watch".to_owned()))
+            let message = "the columns of the watched result changed; start a new watch";
+            Attempt::Final(Error::statement(DiagnosticCode::SchemaChanged, message))
         }
         Mismatch::Malformed(why) => stream.malformed(why),
     })
@@ -160,7 +155,7 @@ mod tests {
     fn batch(revision: u64, rows: u64, update: Update) -> RawBatch {
         let header = ResultHeader { revision, replica: 1.into(), nodes_up: 0, nodes_total: 0 };
         let footer = ResultFooter { rows, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
-        RawBatch { header, footer, diagnostics: Vec::new(), update, resume_token: String::new() }
+        RawBatch { header, footer, update, resume_token: String::new() }
     }
 
     #[test]

@@ -11,11 +11,10 @@ use tokio_util::task::AbortOnDropHandle;
 use unum_proto::model::{Query, Value};
 
 use self::follower::{Follower, Position};
-use crate::error_code::{ErrorCode, LastFailure};
 use crate::multiset::Multiset;
 use crate::session::Session;
 use crate::transport::WatchStream;
-use crate::{Client, Error, QueryError, QueryResult, Row};
+use crate::{Client, Error, QueryResult, Row};
 
 /// The changes of a query's result, from [`Client::watch`]. Dropping it ends the watch.
 ///
@@ -27,7 +26,7 @@ pub struct Watch {
     session: Session,
     latest: Receiver<Position>,
     /// `None` after an error.
-    task: Option<AbortOnDropHandle<QueryError>>,
+    task: Option<AbortOnDropHandle<Error>>,
     /// The sum of the batches returned so far.
     delivered: Arc<Multiset>,
 }
@@ -50,27 +49,26 @@ impl Client {
     /// and the SQL session as it is now.
     ///
     /// # Errors
-    /// Those of [`Client::execute`]. The error is [`Error::Refused`] if the statement is not a `SELECT`, reads the
-    /// history or has too large a result, or if every replica is too old.
-    pub async fn watch(&self, sql: &str) -> Result<Watch, QueryError> {
+    /// Those of [`Client::query`]. The error is [`Error::Statement`] if the statement is not a `SELECT`, reads the
+    /// history or has too large a result.
+    pub async fn watch(&self, sql: &str) -> Result<Watch, Error> {
         self.watch_with(sql, [], Watch::DEFAULT_INTERVAL).await
     }
 
     /// Like [`Client::watch`], with values for the `?` placeholders and an interval from 100 ms to one minute.
     ///
     /// # Errors
-    /// Those of [`Client::watch`], and [`Error::Refused`] if the interval is out of range.
+    /// Those of [`Client::watch`], and [`Error::Statement`] if the interval is out of range.
     pub async fn watch_with(
         &self,
         sql: &str,
         parameters: impl IntoIterator<Item = Value>,
         interval: Duration,
-    ) -> Result<Watch, QueryError> {
+    ) -> Result<Watch, Error> {
         self.open_watch(sql, parameters.into_iter().collect(), Some(interval)).await
     }
 
     /// Like [`Client::watch_with`], but the query runs when its inputs change, and shares its runs with equal queries.
-    /// A replica before 0.5.0 reruns it every second instead.
     ///
     /// # Errors
     /// Those of [`Client::watch`].
@@ -78,7 +76,7 @@ impl Client {
         &self,
         sql: &str,
         parameters: impl IntoIterator<Item = Value>,
-    ) -> Result<Watch, QueryError> {
+    ) -> Result<Watch, Error> {
         self.open_watch(sql, parameters.into_iter().collect(), None).await
     }
 
@@ -87,11 +85,11 @@ impl Client {
         sql: &str,
         parameters: Vec<Value>,
         interval: Option<Duration>,
-    ) -> Result<Watch, QueryError> {
+    ) -> Result<Watch, Error> {
         let query = self.statement(sql, parameters, self.sql_session())?;
         let query = Query { timeout: self.timeout, ..query };
         let follower = Arc::new(Follower { endpoints: self.endpoints.clone(), query, interval });
-        let (stream, position) = follower.connect(None, None, &LastFailure::default()).await?;
+        let (stream, position) = follower.connect(None, None).await?;
         let delivered = Arc::new(position.rows.cleared());
         let (mut latest, task) = spawn(&follower, Some(stream), position);
         latest.mark_changed();
@@ -103,13 +101,13 @@ fn spawn(
     follower: &Arc<Follower>,
     stream: Option<WatchStream>,
     position: Position,
-) -> (Receiver<Position>, AbortOnDropHandle<QueryError>) {
+) -> (Receiver<Position>, AbortOnDropHandle<Error>) {
     let (sender, latest) = watch::channel(position);
     (latest, AbortOnDropHandle::new(tokio::spawn(Arc::clone(follower).run(stream, sender))))
 }
 
-fn protocol_error(why: impl ToString) -> QueryError {
-    QueryError::with_code(ErrorCode::Other, Error::Protocol(why.to_string()))
+fn protocol_error(why: impl ToString) -> Error {
+    Error::Protocol(why.to_string())
 }
 
 impl Watch {
@@ -123,9 +121,8 @@ impl Watch {
     ///
     /// # Errors
     /// Those of [`Client::watch`], for example if no replica has a quorum within the client's timeout, access was
-    /// revoked or the watch was killed. The code is [`ErrorCode::SchemaChanged`] if
-    /// the result's columns changed. Calling this method again tries to resume after the last batch.
-    pub async fn next(&mut self) -> Result<WatchBatch, QueryError> {
+    /// revoked or the watch was killed. The code is `SchemaChanged` if the result's columns changed. Calling this method again tries to resume after the last batch.
+    pub async fn next(&mut self) -> Result<WatchBatch, Error> {
         let task = self.task.get_or_insert_with(|| {
             let position = self.latest.borrow().clone();
             let (latest, task) = spawn(&self.follower, None, position);
@@ -152,9 +149,7 @@ impl Watch {
 }
 
 fn result_of(position: &Position, rows: RecordBatch) -> QueryResult {
-    let mut result = QueryResult::from_batch(position.header, position.footer.clone(), rows);
-    result.diagnostics.clone_from(&position.diagnostics);
-    result
+    QueryResult::from_batch(position.header, position.footer.clone(), rows)
 }
 
 impl WatchBatch {

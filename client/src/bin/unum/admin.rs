@@ -137,7 +137,7 @@ pub(crate) async fn status(connection: Connection) -> Result<ExitCode, Error> {
     // Each replica reports the whole cluster's alarms, so deduplicate them.
     let (mut answered, mut alarms, mut asked) = (0, BTreeSet::new(), Vec::new());
     let (mut clusters, mut has_leader, mut is_denied) = (BTreeSet::new(), false, false);
-    for (addr, status) in client.statuses_coded().await {
+    for (addr, status) in client.statuses().await {
         match status {
             Ok(status) => {
                 answered += 1;

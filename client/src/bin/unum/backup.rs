@@ -8,7 +8,7 @@ use clap::Subcommand;
 use unum_host::file_kind::{self, FileKind};
 use unum_proto::io_error;
 use unum_sdk::backup::{HISTORY_MAGIC, Header, Reader};
-use unum_sdk::{Client, Error};
+use unum_sdk::{BackupOptions, Client, Error};
 
 use crate::output::warn;
 use crate::{Connection, print};
@@ -65,10 +65,7 @@ pub(crate) async fn run(command: BackupCommand) -> Result<(), Error> {
 }
 
 async fn write<W: Write>(client: &Client, stale: bool, history: bool, to: W) -> Result<(Header, W), Error> {
-    let mut result = match history {
-        true => client.backup_with_history(stale, to).await,
-        false => client.backup(stale, to).await,
-    };
+    let mut result = client.backup(BackupOptions::default().stale(stale).history(history), to).await;
     if let Err(Error::Deadline { last, .. }) = &mut result
         && !stale
         && !last.contains("--stale")

@@ -119,7 +119,7 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
 async fn check_locked_out(client: &Client, revoked: &Who) -> Result<(), Error> {
     let Who::Node(identity) = revoked else { return Ok(()) };
     let node = HostName::of_identity(identity).map_or_else(|| identity.clone(), |host| host.node());
-    // Names cannot contain quotes. Replicas before version 0.4.0 lack the columns that are read below.
+    // Names cannot contain quotes.
     let sql = format!("SELECT * FROM publishers WHERE node_type = '{}' AND node_id = '{}'", node.node_type, node.id);
     let result = match client.query(&sql).await {
         // Revoking does not require SELECT.
@@ -130,10 +130,6 @@ async fn check_locked_out(client: &Client, revoked: &Who) -> Result<(), Error> {
         result => result?,
     };
     let Some(lease) = result.rows().next() else { return Ok(()) };
-    if result.schema.column_with_name("is_authorized").is_none() {
-        warn(&format!("this replica's version cannot tell who publishes node {node}; check that its pushes stop"));
-        return Ok(());
-    }
     if lease.get::<Option<bool>>("is_authorized")? != Some(true) {
         return Ok(());
     }

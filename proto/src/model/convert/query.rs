@@ -8,7 +8,7 @@ use crate::model::limits::{CHANGE_KEY_CHARS_MAX, DESCRIPTION_CHARS_MAX, PARAMETE
 use crate::model::{
     Consistency, Diagnostic, DiagnosticCode, DiagnosticLevel, Invalid, Query, ResultFooter, ResultHeader, SqlSession,
 };
-use crate::{fallback, wire};
+use crate::wire;
 
 impl TryFrom<wire::QueryRequest> for Query {
     type Error = Invalid;
@@ -41,14 +41,22 @@ impl TryFrom<wire::SqlSession> for SqlSession {
     type Error = Invalid;
 
     fn try_from(wire: wire::SqlSession) -> Result<Self, Invalid> {
-        Self::new(wire.schema, wire.variables.into_iter().collect(), wire.warnings)
+        let mut codes = wire.warning_codes.iter().map(|name| DiagnosticCode::named(name));
+        let warning = |text| Diagnostic::new(codes.next().flatten().unwrap_or(DiagnosticCode::Other), text);
+        let warnings = wire.warnings.into_iter().map(warning).collect();
+        Self::new(wire.schema, wire.variables.into_iter().collect(), warnings)
     }
 }
 
 impl From<SqlSession> for wire::SqlSession {
     fn from(session: SqlSession) -> Self {
         let SqlSession { schema, variables, warnings } = session;
-        Self { schema, variables: variables.into_iter().collect(), warnings }
+        Self {
+            schema,
+            variables: variables.into_iter().collect(),
+            warning_codes: warnings.iter().map(|warning| warning.code.as_str().to_owned()).collect(),
+            warnings: warnings.into_iter().map(|warning| warning.message).collect(),
+        }
     }
 }
 
@@ -101,10 +109,13 @@ impl TryFrom<wire::QueryFooter> for ResultFooter {
     type Error = Invalid;
 
     fn try_from(wire: wire::QueryFooter) -> Result<Self, Invalid> {
+        if wire.diagnostics.len() != wire.warnings.len() {
+            return Err(Invalid::new("the result's warnings have no codes", "upgrade the replicas"));
+        }
         Ok(Self {
             rows: wire.rows,
             elapsed: Duration::from_micros(wire.elapsed_us),
-            warnings: wire.warnings,
+            warnings: wire.diagnostics.into_iter().map(Into::into).collect(),
             session: wire.session.map(SqlSession::try_from).transpose()?,
         })
     }
@@ -115,26 +126,10 @@ impl From<ResultFooter> for wire::QueryFooter {
         Self {
             rows: footer.rows,
             elapsed_us: footer.elapsed.as_micros().try_into().unwrap_or(u64::MAX),
-            warnings: footer.warnings,
+            warnings: footer.warnings.iter().map(Diagnostic::to_string).collect(),
             session: footer.session.map(Into::into),
-            diagnostics: Vec::new(),
+            diagnostics: footer.warnings.into_iter().map(Into::into).collect(),
         }
-    }
-}
-
-#[doc(hidden)]
-impl wire::QueryFooter {
-    pub fn new(footer: ResultFooter, diagnostics: Vec<Diagnostic>) -> Self {
-        Self { diagnostics: diagnostics.into_iter().map(Into::into).collect(), ..Self::from(footer) }
-    }
-
-    /// Returns the footer, and one diagnostic for each of its warnings.
-    pub fn into_parts(mut self) -> Result<(ResultFooter, Vec<Diagnostic>), Invalid> {
-        let diagnostics: Vec<Diagnostic> = match self.diagnostics.len() == self.warnings.len() {
-            true => std::mem::take(&mut self.diagnostics).into_iter().map(Into::into).collect(),
-            false => self.warnings.iter().map(|text| fallback::warning(text)).collect(),
-        };
-        Ok((ResultFooter::try_from(self)?, diagnostics))
     }
 }
 
@@ -160,8 +155,7 @@ impl From<wire::Diagnostic> for Diagnostic {
             wire::DiagnosticLevel::Note => (DiagnosticLevel::Note, DiagnosticCode::Other),
             _ => (DiagnosticLevel::Warning, DiagnosticCode::Other),
         };
-        let mut codes = DiagnosticCode::ALL.iter().map(|(code, _)| *code);
-        let code = codes.find(|code| code.as_str() == sent.code).unwrap_or(general);
+        let code = DiagnosticCode::named(&sent.code).unwrap_or(general);
         let position = (sent.line > 0).then_some((sent.line, sent.column));
         let [hint, node, table] = [sent.hint, sent.node, sent.table].map(|text| (!text.is_empty()).then_some(text));
         Self { code, level, message: sent.message, hint, position, node, table }
@@ -173,15 +167,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn footers_of_earlier_and_later_releases_have_one_diagnostic_for_each_warning() {
-        let warnings = vec!["the change did not succeed: why".to_owned()];
-        let earlier = wire::QueryFooter { warnings, ..wire::QueryFooter::default() };
-        assert_eq!(earlier.clone().into_parts().unwrap().1[0].code, DiagnosticCode::ChangeFailed);
-
+    fn a_code_of_a_later_release_becomes_the_general_one() {
         let known = Diagnostic::new(DiagnosticCode::SampleRead, "a").with_hint("b").with_node("c/d").with_table("e");
         assert_eq!(Diagnostic::from(wire::Diagnostic::from(known.clone())), known);
         let unknown = wire::Diagnostic { code: "added_later".to_owned(), ..wire::Diagnostic::from(known.clone()) };
-        let later = wire::QueryFooter { diagnostics: vec![unknown], ..earlier };
-        assert_eq!(later.into_parts().unwrap().1, [Diagnostic { code: DiagnosticCode::Other, ..known }]);
+        assert_eq!(Diagnostic::from(unknown), Diagnostic { code: DiagnosticCode::Other, ..known });
+    }
+
+    #[test]
+    fn a_session_keeps_the_codes_of_its_warnings_and_may_omit_them() {
+        let warnings = vec![Diagnostic::new(DiagnosticCode::DivisionByZero, "Division by 0")];
+        let session = SqlSession { warnings, ..SqlSession::default() };
+        let sent = wire::SqlSession::from(session.clone());
+        assert_eq!(SqlSession::try_from(sent.clone()).unwrap(), session);
+        let without_codes = wire::SqlSession { warning_codes: Vec::new(), ..sent };
+        assert_eq!(SqlSession::try_from(without_codes).unwrap().warnings, [Diagnostic::other("Division by 0")]);
     }
 }

@@ -27,7 +27,7 @@ const ACTIVE_MAX: usize = 20;
 pub const EVIDENCE_MAX: usize = 20;
 
 /// The error message for a command that was built from an outdated state. The proposer must rebuild the command.
-pub const OUTDATED: &str = unum_proto::fallback::OUTDATED;
+pub const OUTDATED: &str = unum_proto::stored_text::OUTDATED;
 
 /// Encodes [`StartRollout::proposal`].
 pub fn encode_proposal(proposal: &ConfigProposal) -> Vec<u8> {

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use unum_proto::fallback::{self, NOT_UPDATED};
+use unum_proto::stored_text::{self, NOT_UPDATED};
 use unum_proto::model::{ALL_TABLES_LABEL, FeatureLevel, TableName, TableRefusal};
 
 use crate::{Node, State};
 
 pub(crate) fn is_mark(refusal: &TableRefusal) -> bool {
-    fallback::is_not_updated(&refusal.why)
+    stored_text::is_not_updated(&refusal.why)
 }
 
 impl State {

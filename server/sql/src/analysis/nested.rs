@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
-use futures::{FutureExt, TryFutureExt};
+use futures::FutureExt;
 use unum_proto::model::Diagnostic;
 use unum_proto::schemas::current::{MEMORY_CONSUMERS, SOURCE_PROBLEMS, TABLE_DEFINITIONS};
 
@@ -17,20 +17,11 @@ use crate::syntax::Tokens;
 use crate::{Engine, Error, Execution, Rows};
 
 /// The rows of a query, and its own warnings.
-type Selected<W> = Result<(Vec<RecordBatch>, Vec<W>), Error>;
+type Selected = (Vec<RecordBatch>, Vec<Diagnostic>);
 
 impl Caller {
     /// Runs a SELECT with default session settings.
-    pub fn select<'a>(&'a self, engine: &'a Engine, sql: &'a str) -> BoxFuture<'a, Selected<String>> {
-        let select = self.select_coded(engine, sql);
-        select.map_ok(|(rows, warnings)| (rows, warnings.iter().map(Diagnostic::to_string).collect::<Vec<_>>())).boxed()
-    }
-
-    /// Like [`Self::select`], with the diagnostics of the warnings.
-    #[doc(hidden)]
-    pub fn select_coded<'a>(&'a self, engine: &'a Engine, sql: &'a str) -> BoxFuture<'a, Selected<Diagnostic>> {
-        let nested = running::nested();
-        let context = nested.clone();
+    pub fn select<'a>(&'a self, engine: &'a Engine, sql: &'a str) -> BoxFuture<'a, Result<Selected, Error>> {
         let select = async move {
             let Execution { head, rows } = self.start(engine, sql).await?;
             let mut batches = Vec::new();
@@ -42,9 +33,9 @@ impl Caller {
                     }
                 }
             }
-            Ok((batches, context.diagnostics(&[head.coverage.warnings, warnings::taken()].concat())))
+            Ok((batches, [head.coverage.warnings, warnings::taken()].concat()))
         };
-        running::scope(nested, select).boxed()
+        running::scope(running::nested(), select).boxed()
     }
 
     async fn start(&self, engine: &Engine, sql: &str) -> Result<Execution, Error> {

@@ -7,7 +7,6 @@ use unum_catalog::producers::MARK_COLUMN;
 use unum_catalog::rbac::Denied;
 use unum_catalog::table_options::{TableOptions, keys_of};
 use unum_history::key_of;
-use unum_proto::fallback::TABLE_NOT_SAMPLED;
 use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::collectors::RUNS;
 use unum_proto::schemas::current::{MEMORY_CONSUMERS, TABLE_DEFINITIONS};
@@ -182,7 +181,7 @@ fn select_samples(
     }
     let is_absent = samples.as_ref().is_ok_and(|all| !all.iter().any(|sample| is_stored(history, table, sample)));
     let samples = match is_absent {
-        true => Err(format!("{TABLE_NOT_SAMPLED} {table}; see information_schema.history_tables")),
+        true => Err(format!("no sample in this range has table {table}; see information_schema.history_tables")),
         false => samples.and_then(|samples| comparable(history, table, samples, function != "readings")),
     };
     // Rules get an error instead of an empty result, which would mean that no problem exists.

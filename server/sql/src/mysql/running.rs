@@ -4,7 +4,7 @@
 //! pool. Outside a scope, as in plan tests, nothing is cancelled and warnings are discarded.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-use unum_proto::model::{Diagnostic, DiagnosticCode};
+use unum_proto::model::Diagnostic;
 
 use crate::tables::tracking::Trace;
 
@@ -35,28 +35,9 @@ pub struct Running {
     start: Option<Start>,
     /// Total bytes of values produced without a memory reservation.
     made: Arc<AtomicUsize>,
-    pub(super) told: Arc<Mutex<Told>>,
+    /// The distinct warnings that evaluation has raised so far, by their text.
+    pub(super) warnings: Arc<Mutex<BTreeMap<String, Diagnostic>>>,
     pub(crate) trace: Option<Trace>,
-}
-
-/// The warnings of a statement.
-#[derive(Debug, Default)]
-pub(super) struct Told {
-    /// The distinct warnings that evaluation has raised so far.
-    pub(super) added: BTreeSet<String>,
-    /// The diagnostic of each warning, because the released types of a result carry only the texts.
-    pub(super) diagnostics: BTreeMap<String, Diagnostic>,
-}
-
-impl Told {
-    /// Keeps a diagnostic, and returns its text.
-    pub(super) fn keep(&mut self, diagnostic: Diagnostic) -> String {
-        let text = diagnostic.to_string();
-        if !self.diagnostics.contains_key(&text) {
-            self.diagnostics.insert(text.clone(), diagnostic);
-        }
-        text
-    }
 }
 
 impl Running {
@@ -71,20 +52,11 @@ impl Running {
         Self { start: Some(start), ..self.clone() }
     }
 
-    /// Returns the diagnostic of each of this statement's warnings.
-    #[doc(hidden)]
-    pub fn diagnostics(&self, warnings: &[String]) -> Vec<Diagnostic> {
-        let known = |text: &String| self.told.lock().diagnostics.get(text).cloned();
-        warnings
-            .iter()
-            .map(|text| known(text).unwrap_or_else(|| Diagnostic::new(DiagnosticCode::Other, text)))
-            .collect()
-    }
 }
 
 impl std::fmt::Debug for Running {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Running").field("told", &self.told).finish_non_exhaustive()
+        f.debug_struct("Running").field("warnings", &self.warnings).finish_non_exhaustive()
     }
 }
 

@@ -3,7 +3,6 @@
 //! Warnings accumulate in the [statement's context](super::running) and are drained by [`taken`] when it ends. The
 //! first [`SESSION_WARNINGS_MAX`] are kept; the rest are dropped without being counted.
 
-use unum_proto::fallback::{self, DIVISION_BY_ZERO, INCORRECT_VALUE, TRUNCATED_VALUE};
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::{Diagnostic, DiagnosticCode};
 
@@ -18,33 +17,26 @@ const ER_DIVISION_BY_ZERO: i64 = 1365;
 const SHOWN_MAX: usize = 64;
 
 /// Removes and returns the current statement's warnings.
-pub fn taken() -> Vec<String> {
-    let take = |running: &Running| std::mem::take(&mut running.told.lock().added);
-    running::with(take).unwrap_or_default().into_iter().collect()
+pub fn taken() -> Vec<Diagnostic> {
+    let take = |running: &Running| std::mem::take(&mut *running.warnings.lock());
+    running::with(take).unwrap_or_default().into_values().collect()
 }
 
 /// Returns the MySQL error code for a warning.
-pub fn code(warning: &str) -> i64 {
-    match fallback::warning(warning).code {
+pub fn code(warning: &Diagnostic) -> i64 {
+    match warning.code {
         DiagnosticCode::DivisionByZero => ER_DIVISION_BY_ZERO,
         DiagnosticCode::InvalidValue => ER_TRUNCATED_WRONG_VALUE,
         _ => ER_UNKNOWN_ERROR,
     }
 }
 
-/// Returns the text of a warning that the caller adds to the result, and keeps its diagnostic for the client.
-#[doc(hidden)]
-pub fn coded(warning: Diagnostic) -> String {
-    let text = warning.to_string();
-    running::with(|running| running.told.lock().keep(warning)).unwrap_or(text)
-}
-
 fn add_warning(warning: impl FnOnce() -> Diagnostic) {
     let add = |running: &Running| {
-        let mut told = running.told.lock();
-        if told.added.len() < SESSION_WARNINGS_MAX {
-            let text = told.keep(warning());
-            told.added.insert(text);
+        let mut warnings = running.warnings.lock();
+        if warnings.len() < SESSION_WARNINGS_MAX {
+            let warning = warning();
+            warnings.entry(warning.to_string()).or_insert(warning);
         }
     };
     // Warnings raised outside a statement are discarded.
@@ -57,26 +49,26 @@ pub(crate) fn add(warning: Diagnostic) {
 }
 
 fn invalid_value(start: &str, of: &str, text: &str) -> Diagnostic {
-    Diagnostic::new(DiagnosticCode::InvalidValue, format!("{start}{of} value: '{text:.SHOWN_MAX$}'"))
+    Diagnostic::new(DiagnosticCode::InvalidValue, format!("{start} {of} value: '{text:.SHOWN_MAX$}'"))
 }
 
 /// Warns that converting `text` to the numeric type `of` ignored part of it.
 pub fn truncated(of: &str, text: &str) {
-    add_warning(|| invalid_value(TRUNCATED_VALUE, of, text));
+    add_warning(|| invalid_value("Truncated incorrect", of, text));
 }
 
 /// Warns that `text` is not a valid value of the temporal type `of`.
 pub fn no_time(of: &str, text: &str) {
-    add_warning(|| invalid_value(INCORRECT_VALUE, of, text));
+    add_warning(|| invalid_value("Incorrect", of, text));
 }
 
 /// Warns that a calculation treated NaN or infinity as NULL.
 pub(super) fn not_finite() {
-    let message = || format!("{INCORRECT_VALUE}DOUBLE value: NaN or infinity was treated as NULL");
-    add_warning(|| Diagnostic::new(DiagnosticCode::InvalidValue, message()));
+    let message = "Incorrect DOUBLE value: NaN or infinity was treated as NULL";
+    add_warning(|| Diagnostic::new(DiagnosticCode::InvalidValue, message));
 }
 
 /// Warns about a division by zero.
 pub fn division_by_zero() {
-    add_warning(|| Diagnostic::new(DiagnosticCode::DivisionByZero, DIVISION_BY_ZERO));
+    add_warning(|| Diagnostic::new(DiagnosticCode::DivisionByZero, "Division by 0"));
 }

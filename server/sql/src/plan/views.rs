@@ -151,7 +151,7 @@ impl Expansion {
         session.config_mut().options_mut().catalog.default_schema.clone_from(schema);
         let resolved = self.resolve_history(view, &session, &select).await.map_err(|error| match error {
             // An error such as a missing sample is not the definition's fault, so do not suggest repairing the view.
-            Error::Invalid(ref why) if !error.is_unavailable() => {
+            Error::Invalid(why) => {
                 Error::Wrong(ErrorKind::InvalidView, format!("cannot read view {name}: {why}"))
             }
             other => other,

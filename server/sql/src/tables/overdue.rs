@@ -12,7 +12,6 @@ use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey, TableName};
 
 use super::read_context::{ReadContext, Source};
 use super::warnings::{NAMED_NODES_MAX, last_push};
-use crate::mysql::warnings::coded;
 
 /// The time that a healthy leader has to mark a node stale, before the node counts as overdue.
 const GRACE_US: i64 = 1_000_000;
@@ -87,7 +86,7 @@ impl Scan {
 
 impl ReadContext {
     /// Warnings about the first few overdue nodes with rows in these tables.
-    pub(super) fn overdue_warnings(&self, tables: &[(&str, &str)]) -> Vec<String> {
+    pub(super) fn overdue_warnings(&self, tables: &[(&str, &str)]) -> Vec<Diagnostic> {
         // Samples are old by design, and rules have their own check for stale rows.
         if tables.is_empty() || self.sample_id().is_some() || self.reader.is_rule() || self.reader.rule.is_some() {
             return Vec::new();
@@ -108,16 +107,16 @@ impl ReadContext {
         self.warn_if_overdue(self.nodes_of(tables.iter().copied()).into_iter(), now_us)
     }
 
-    fn warn_if_overdue<'a>(&self, keys: impl Iterator<Item = &'a NodeKey>, now_us: i64) -> Vec<String> {
+    fn warn_if_overdue<'a>(&self, keys: impl Iterator<Item = &'a NodeKey>, now_us: i64) -> Vec<Diagnostic> {
         let mut nodes = keys.filter_map(|key| self.state.nodes.get(key)).filter(|node| is_overdue(node, now_us));
         let mut warnings = Vec::new();
         for node in nodes.by_ref().take(NAMED_NODES_MAX) {
             let (key, since) = (&node.description.key, last_push(node));
             let message = format!("node {key} has not pushed within its TTL; its rows may be out of date{since}");
-            warnings.push(coded(Diagnostic::new(DiagnosticCode::NodeStale, message).with_node(key)));
+            warnings.push(Diagnostic::new(DiagnosticCode::NodeStale, message).with_node(key));
         }
         let more = "more nodes have not pushed within their TTL";
-        warnings.extend(nodes.next().map(|_| coded(Diagnostic::new(DiagnosticCode::MoreNodes, more))));
+        warnings.extend(nodes.next().map(|_| Diagnostic::new(DiagnosticCode::MoreNodes, more)));
         warnings
     }
 }

@@ -14,7 +14,6 @@ use unum_proto::schemas::SOURCES;
 use super::collectors::lacks_result;
 use super::read_context::{ReadContext, Reads, Source};
 use super::scan::TableScan;
-use crate::mysql::warnings::coded;
 use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 
 /// The maximum number of warnings that suggest `cluster_T` instead of `T`. It leaves room for the warnings about node
@@ -42,7 +41,7 @@ impl ReadContext {
         &self,
         tables: &[(&str, &str)],
         plan: &Arc<dyn ExecutionPlan>,
-        warnings: &mut Vec<String>,
+        warnings: &mut Vec<Diagnostic>,
     ) {
         for &(schema, name) in tables {
             let Some(Source::Cluster(table)) = self.source(schema, name) else { continue };
@@ -57,7 +56,7 @@ impl ReadContext {
         }
     }
 
-    fn widening_warning(&self, table: &Table, position: usize, previous: DataType) -> String {
+    fn widening_warning(&self, table: &Table, position: usize, previous: DataType) -> Diagnostic {
         let (name, column) = (format!("{CLUSTER_PREFIX}{}", table.schema.name), &table.schema.columns[position].name);
         let mut nodes = chunks::nodes_with_strings(&self.state, table, position);
         let named: Vec<String> = nodes.by_ref().take(NAMED_NODES_MAX).map(ToString::to_string).collect();
@@ -71,13 +70,13 @@ impl ReadContext {
             "column {name}.{column} is TEXT instead of {previous} because {cause}, so it is compared and sorted as text"
         );
         let hint = format!("push corrected rows, or set the type with ALTER TABLE {name} MODIFY {column}");
-        coded(Diagnostic::new(DiagnosticCode::ColumnConverted, message).with_hint(hint).with_table(&table.schema.name))
+        Diagnostic::new(DiagnosticCode::ColumnConverted, message).with_hint(hint).with_table(&table.schema.name)
     }
 
     /// One warning for each table `T` that only other nodes have pushed: the user probably meant `cluster_T`.
     ///
     /// Considers only the nodes whose rows the user may read.
-    pub(super) fn local_table_warnings(&self, tables: &[(&str, &str)]) -> Vec<String> {
+    pub(super) fn local_table_warnings(&self, tables: &[(&str, &str)]) -> Vec<Diagnostic> {
         let mut names = BTreeSet::new();
         for &(schema, name) in tables {
             // Check the `cluster_` prefix first, so that point lookups do not resolve the table name a second time.
@@ -92,7 +91,7 @@ impl ReadContext {
         let warning = |name: &str| {
             let message = format!("table {name} is empty because it shows only rows pushed by the serving replica");
             let hint = format!("query {CLUSTER_PREFIX}{name} for rows from all nodes");
-            coded(Diagnostic::new(DiagnosticCode::LocalTableEmpty, message).with_hint(hint).with_table(name))
+            Diagnostic::new(DiagnosticCode::LocalTableEmpty, message).with_hint(hint).with_table(name)
         };
         names.into_iter().take(LOCAL_TABLE_WARNINGS_MAX).map(warning).collect()
     }
@@ -130,7 +129,7 @@ impl ReadContext {
     }
 
     /// One warning for each node that is not up and has rows in these tables, up to `max` including a summary line.
-    pub fn warnings<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>, max: usize) -> Vec<String> {
+    pub fn warnings<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>, max: usize) -> Vec<Diagnostic> {
         let tables: Vec<_> = tables.into_iter().collect();
         let nodes = self.nodes_of(tables.iter().copied()).into_iter().filter_map(|key| self.state.nodes.get(key));
         // A removed node's row is final, not out of date.
@@ -165,14 +164,14 @@ impl ReadContext {
                 let message = format!("node {key} is {status}; its rows may be out of date{since}");
                 Diagnostic::new(DiagnosticCode::NodeStale, message)
             };
-            coded(warning.with_node(key))
+            warning.with_node(key)
         };
-        let mut warnings: Vec<String> = silent.iter().take(max.saturating_sub(1)).map(warning).collect();
+        let mut warnings: Vec<_> = silent.iter().take(max.saturating_sub(1)).map(warning).collect();
         if silent.len() > warnings.len() {
             let message = format!("and {} more nodes are not up", silent.len() - warnings.len());
-            warnings.push(coded(Diagnostic::new(DiagnosticCode::MoreNodes, message)));
+            warnings.push(Diagnostic::new(DiagnosticCode::MoreNodes, message));
         }
-        debug_assert!(warnings.iter().all(|warning| warning.len() <= WARNING_BYTES_MAX));
+        debug_assert!(warnings.iter().all(|warning| warning.to_string().len() <= WARNING_BYTES_MAX));
         warnings
     }
 }

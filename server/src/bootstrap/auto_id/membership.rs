@@ -27,7 +27,7 @@ pub(super) async fn find_cluster(client: Client) -> anyhow::Result<Result<Cluste
     let responses = statuses.into_iter().map(|(address, status)| match status.map(|status| status.cluster_id) {
         Ok(Some(cluster_id)) => format!("{address}: cluster {cluster_id}"),
         Ok(None) => format!("{address}: waiting for `unum init`"),
-        Err(why) => why,
+        Err(failure) => failure.message,
     });
     let responses = responses.collect::<Vec<_>>().join("; ");
     ensure!(clusters.len() <= 1, "the --join addresses belong to different clusters ({responses})");

@@ -22,7 +22,7 @@ fn encode_values(Content { form, delta, summary }: &Content<'_>, pieces: &mut Pi
     let mut reply = FollowReply {
         columns: if *form == Form::Snapshot { columns(&delta.rows) } else { Vec::new() },
         removed: delta.removed.clone(),
-        diagnostics: summary.diagnostics.iter().cloned().map(Into::into).collect(),
+        diagnostics: summary.footer.warnings.iter().cloned().map(Into::into).collect(),
         ..FollowReply::default()
     };
     let mut bytes = reply.encoded_len();
@@ -68,7 +68,7 @@ fn encode_arrow(Content { form, delta, summary }: &Content<'_>, pieces: &mut Pie
         }
     }
     let batch = wire::WatchBatch {
-        footer: Some(wire::QueryFooter::new(summary.footer.clone(), summary.diagnostics.clone())),
+        footer: Some(summary.footer.clone().into()),
         is_snapshot: *form == Form::Snapshot,
         counts: delta.changes().map(|(count, _)| count).collect(),
         next_within_ms: milliseconds(NEXT_BATCH_WITHIN),

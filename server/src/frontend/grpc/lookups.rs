@@ -58,9 +58,9 @@ pub(super) fn replies(
         })
         .buffer_unordered(LOOKUPS_MAX);
     let replies = answered.map(move |answered| {
-        let (id, answer, context) = answered?;
+        let (id, answer) = answered?;
         let outcome = match answer {
-            Ok(Answer::Found(found)) => Outcome::Found(columns.found(found, &context, &schemas)?),
+            Ok(Answer::Found(found)) => Outcome::Found(columns.found(found, &schemas)?),
             Ok(Answer::Other) => Outcome::SentBack(SentBack::OfAnotherKind.into()),
             Ok(Answer::NotNow) => Outcome::SentBack(SentBack::Unspecified.into()),
             Err(failed) => Outcome::Failure(Failure {
@@ -93,19 +93,18 @@ async fn answer(
     service: Arc<QueryService>,
     requester: Arc<Requester>,
     asked: Result<DecodedRequest, Status>,
-) -> Result<(u64, Result<Answer, Status>, Running), Status> {
+) -> Result<(u64, Result<Answer, Status>), Status> {
     let DecodedRequest { id, query } = asked.map_err(status::of_stream)?;
-    let context = Running::default();
     let answer = match query {
         None => Ok(Answer::Other),
         Some(Err(invalid)) => Err(invalid),
         Some(Ok(query)) => {
             // Passing the future itself would store and copy it twice.
             let lookup = pin!(service.look_up(query, &requester));
-            scope(context.clone(), lookup).await.map_err(|error: Error| status::from_query(error))
+            scope(Running::default(), lookup).await.map_err(|error: Error| status::from_query(error))
         }
     };
-    Ok((id, answer, context))
+    Ok((id, answer))
 }
 
 /// The schemas sent on a stream, indexed by number. When it is full, the oldest number is reused.
@@ -116,16 +115,15 @@ struct SentColumns {
 }
 
 impl SentColumns {
-    fn found(&mut self, found: Found, context: &Running, schemas: &EncodedSchemas) -> Result<FoundRows, Status> {
+    fn found(&mut self, found: Found, schemas: &EncodedSchemas) -> Result<FoundRows, Status> {
         let schema = &found.head.schema;
         let (columns, arrow_schema) = match self.sent.iter().position(|sent| Arc::ptr_eq(sent, schema)) {
             Some(known) => (known, Bytes::new()),
             None => (self.number(schema), schemas.get(schema)?),
         };
-        let diagnostics = context.diagnostics(&found.footer.warnings);
         Ok(FoundRows {
             header: Some(found.head.header.into()),
-            footer: Some(QueryFooter::new(found.footer, diagnostics)),
+            footer: Some(found.footer.into()),
             columns: columns as u32,
             arrow_schema,
             values: found.cells,

@@ -190,8 +190,7 @@ impl Pieces {
                 self.stream.end(&mut self.bytes);
                 self.flush();
                 if let Some(last) = self.ready.back_mut() {
-                    let diagnostics = parts.diagnostics(&footer);
-                    last.footer = Some(wire::QueryFooter::new(footer, diagnostics));
+                    last.footer = Some(footer.into());
                 }
                 self.ended = true;
             }

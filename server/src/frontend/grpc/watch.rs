@@ -72,17 +72,17 @@ impl WatchApi {
             if let Some(token) = session_token {
                 self.live.log_ins.verify_token(token).map_err(Status::unauthenticated)?;
             }
-            watch.deliver(self.send(batch, &watch.diagnostics, outbox)).await.map_err(from_watch)??;
+            watch.deliver(self.send(batch, outbox)).await.map_err(from_watch)??;
         }
     }
 
-    async fn send(&self, batch: Batch, diagnostics: &[Diagnostic], outbox: &Outbox<WatchReply>) -> Result<(), Status> {
+    async fn send(&self, batch: Batch, outbox: &Outbox<WatchReply>) -> Result<(), Status> {
         let Batch { header, footer, is_snapshot, rows, token, next_within } = batch;
         let has_rows = is_snapshot || !rows.counts().is_empty();
         let encoded = if has_rows { ArrowStream::of_batch(rows.rows(), &self.schemas)? } else { Vec::new() };
         let batch = wire::WatchBatch {
             header: Some(header.into()),
-            footer: Some(wire::QueryFooter::new(footer, diagnostics.to_vec())),
+            footer: Some(footer.into()),
             is_snapshot,
             counts: rows.counts().to_vec(),
             resume_token: token.to_string(),

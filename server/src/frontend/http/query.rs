@@ -19,7 +19,7 @@ use hyper::body::Frame;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tower_http::compression::CompressionLayer;
-use unum_proto::model::ResultFooter;
+use unum_proto::model::{Diagnostic, ResultFooter};
 
 use super::api::QueryApi;
 use super::auth::Caller;
@@ -113,7 +113,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
             }
             Part::End(footer) => {
                 let footer = with_http_warnings(footer);
-                written.end(&footer, &parts.diagnostics(&footer))?;
+                written.end(&footer)?;
                 headers.extend(known_last(&footer));
                 return Ok((headers, written.take()).into_response());
             }
@@ -147,11 +147,11 @@ fn known_last(footer: &ResultFooter) -> HeaderMap {
         return headers;
     }
     let mut told = 0;
-    let fits = |warning: &&String| {
+    let fits = |warning: &String| {
         told += warning.len();
         told <= WARNINGS_BYTES_MAX
     };
-    let mut warnings: Vec<String> = footer.warnings.iter().take_while(fits).cloned().collect();
+    let mut warnings: Vec<String> = footer.warnings.iter().map(Diagnostic::to_string).take_while(fits).collect();
     match footer.warnings.len() - warnings.len() {
         0 => {}
         more => warnings.push(format!("and {more} more")),
@@ -173,7 +173,7 @@ fn with_http_warnings(mut footer: ResultFooter) -> ResultFooter {
     if footer.session.is_some() {
         let why =
             "SET does not persist between HTTP requests; pass schema, consistency and timeout_ms with each request";
-        footer.warnings.push(why.to_owned());
+        footer.warnings.push(Diagnostic::other(why));
     }
     footer
 }
@@ -224,7 +224,7 @@ async fn rest(
             Part::Rows(batch) => unsent = Some(Rows::of(batch)?),
             Part::End(footer) => {
                 let footer = with_http_warnings(footer);
-                written.end(&footer, &parts.diagnostics(&footer))?;
+                written.end(&footer)?;
                 put(parts, written, sender).await?;
                 // Sending fails only if the client has disconnected.
                 let _ = sender.send(Ok(Frame::trailers(known_last(&footer)))).await;

@@ -169,7 +169,7 @@ impl LocalSql {
         loop {
             let batch = match parts.next().await? {
                 Part::Rows(batch) => batch,
-                Part::End(footer) => return Ok(Rows { records, warnings: parts.diagnostics(&footer) }),
+                Part::End(footer) => return Ok(Rows { records, warnings: footer.warnings }),
             };
             records.extend(records_of(batch).map_err(unum_sql::Error::Internal)?);
             // Raft shares this thread.
@@ -190,7 +190,7 @@ impl Sql for LocalSql {
             match error {
                 query::Error::Sql(unum_sql::Error::Denied(_)) => Failure::Denied(message),
                 query::Error::Sql(unum_sql::Error::Unknown(Named::Schema | Named::Table | Named::Column, _)) => {
-                    Failure::Missing(message)
+                    Failure::Missing
                 }
                 query::Error::Barrier(_) | query::Error::Stopping { .. } => {
                     Failure::Fatal(unum_sdk::Error::Unreachable { endpoints: Vec::new(), last: message })

@@ -203,7 +203,7 @@ impl ResultEncoder {
     ///
     /// # Errors
     /// If the Arrow stream cannot be finished.
-    pub(super) fn end(&mut self, footer: &ResultFooter, diagnostics: &[Diagnostic]) -> Result<(), unum_sql::Error> {
+    pub(super) fn end(&mut self, footer: &ResultFooter) -> Result<(), unum_sql::Error> {
         if let Some(arrow) = &mut self.arrow {
             return arrow.finish().map_err(of_arrow);
         }
@@ -212,7 +212,7 @@ impl ResultEncoder {
                 "\n],\"row_count\":{},\"elapsed_us\":{},{}}}\n",
                 footer.rows,
                 footer.elapsed.as_micros(),
-                warning_fields(footer, diagnostics),
+                warning_fields(footer),
             );
             self.out.extend_from_slice(end.as_bytes());
         }
@@ -254,10 +254,11 @@ impl ResultEncoder {
     }
 }
 
-/// The members of a JSON result that describe its warnings. A result without warnings keeps its released form.
-pub(super) fn warning_fields(footer: &ResultFooter, diagnostics: &[Diagnostic]) -> String {
-    match diagnostics {
-        [] => format!("\"warnings\":{}", json!(footer.warnings)),
-        _ => format!("\"warnings\":{},\"diagnostics\":{}", json!(footer.warnings), json!(diagnostics)),
+/// The members of a JSON result that describe its warnings. `diagnostics` is omitted if there are none.
+pub(super) fn warning_fields(footer: &ResultFooter) -> String {
+    if footer.warnings.is_empty() {
+        return "\"warnings\":[]".to_owned();
     }
+    let texts: Vec<_> = footer.warnings.iter().map(Diagnostic::to_string).collect();
+    format!("\"warnings\":{},\"diagnostics\":{}", json!(texts), json!(footer.warnings))
 }

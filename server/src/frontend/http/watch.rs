@@ -84,7 +84,7 @@ struct EventStream {
 impl EventStream {
     async fn run(&self, mut watch: Watch, mut batch: Batch) {
         // After a failure inside an event, the stream just ends: a blank line would complete the partial event.
-        while let Ok(Ok(())) = watch.deliver(self.send(batch, &watch.diagnostics)).await {
+        while let Ok(Ok(())) = watch.deliver(self.send(batch)).await {
             batch = match self.next(&mut watch).await {
                 Ok(batch) => batch,
                 Err(problem) => {
@@ -103,11 +103,11 @@ impl EventStream {
         Ok(batch)
     }
 
-    async fn send(&self, batch: Batch, diagnostics: &[Diagnostic]) -> Result<(), query::Error> {
+    async fn send(&self, batch: Batch) -> Result<(), query::Error> {
         let start = events::start(batch.is_snapshot, batch.rows.rows());
         let counts = events::counts(batch.header, batch.footer.rows);
         let mut piece =
-            format!("{start}{counts},{},\"changes\":[", warning_fields(&batch.footer, diagnostics)).into_bytes();
+            format!("{start}{counts},{},\"changes\":[", warning_fields(&batch.footer)).into_bytes();
         let mut list = ChangeList::new(batch.header, batch.rows.rows(), self.bigint)?;
         let mut members = batch.rows.counts().iter().map(|count| format!("\"diff\":{count}"));
         while list.write_some(&mut members, &mut piece)? {

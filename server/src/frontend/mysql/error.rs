@@ -189,7 +189,7 @@ pub(crate) fn number_and_state_of_watch(error: &watch::Error) -> (u16, &'static 
 
 fn of_statement(error: &unum_sql::Error) -> (u16, &'static [u8; 5]) {
     match error {
-        unum_sql::Error::Invalid(_) => (1105, GENERAL),
+        unum_sql::Error::Invalid(_) | unum_sql::Error::Unavailable(_) | unum_sql::Error::TooFewSamples(_) => (1105, GENERAL),
         unum_sql::Error::Wrong(ErrorKind::Ambiguous, _) => (1052, b"23000"),
         unum_sql::Error::Wrong(ErrorKind::Ungrouped, _) => (1055, SYNTAX),
         unum_sql::Error::Wrong(ErrorKind::Undistinct, _) => (3065, GENERAL),

@@ -18,7 +18,6 @@ use std::time::Instant;
 use futures::future::BoxFuture;
 use unum_catalog::rules::INCIDENT_RULE;
 use unum_common::clock;
-use unum_proto::fallback::TOO_FEW_SAMPLES;
 use unum_report::model::Caveat;
 use unum_report::{Nodes, Reference, Request, Screening, Timestamp};
 use unum_sql::analysis::{Analysis, Analyzer, Caller, Subject};
@@ -101,7 +100,5 @@ fn request_for_finding(caller: &Caller, id: u64) -> Result<Request, Error> {
     let earlier = earlier.filter(|other| other.rule == finding.rule && current::node_of(other) == node);
     let earlier: Vec<_> = earlier.filter(|other| caller.may_see(other)).collect();
     let nodes = Nodes::named((!node.is_empty()).then_some(&node));
-    Timeline::of(caller.state().history()).request_for_finding(finding, &earlier, nodes).ok_or_else(|| {
-        Error::Invalid(format!("{TOO_FEW_SAMPLES} from the time of finding {id}; use diagnose(from, to)"))
-    })
+    Timeline::of(caller.state().history()).request_for_finding(finding, &earlier, nodes).ok_or(Error::TooFewSamples(id))
 }

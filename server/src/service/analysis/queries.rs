@@ -62,9 +62,9 @@ impl Sql for Queries<'_> {
         }
         // Lets the thread pool cancel the statement, or lower its priority.
         tokio::task::yield_now().await;
-        let (batches, warnings) = self.caller.select_coded(self.engine, sql).await.map_err(|error| match error {
+        let (batches, warnings) = self.caller.select(self.engine, sql).await.map_err(|error| match error {
             Error::Denied(_) => Failure::Denied(error.to_string()),
-            Error::Unknown(Named::Schema | Named::Table | Named::Column, why) => Failure::Missing(why),
+            Error::Unknown(Named::Schema | Named::Table | Named::Column, _) => Failure::Missing,
             other => Failure::Failed(other.to_string()),
         })?;
         let mut records = Vec::new();

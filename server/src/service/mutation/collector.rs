@@ -11,7 +11,6 @@ use unum_sql::Read;
 use unum_sql::rules::RemovedInput;
 use unum_sql::statement::collector::{CollectorChange, outcome_read};
 use unum_sql::tables::collectors::{Run, RunState, runs};
-use unum_sql::warnings::coded;
 
 use super::catalog::{self, Start};
 use super::statement::{Mutation, Reply, StatementTask};
@@ -26,16 +25,16 @@ impl<T: StatementTask> Mutation<'_, T> {
             CollectorChange::Create(create, wait) => (create, wait),
             CollectorChange::Drop(drop) => {
                 let existed = self.author.group.state_reader().newest().collector(&drop.name).is_some();
-                let revision = self.commit_collector(Kind::DropCollector(drop.clone())).await?.revision;
+                let state = self.commit_collector(Kind::DropCollector(drop.clone())).await?;
                 let warnings = self.rules_without(existed.then_some(RemovedInput::Table(&drop.name)).as_slice())?;
-                return Ok(Reply { revision, warnings, rows: None });
+                return Ok(Reply::done(&state, warnings));
             }
         };
         let name = create.name.clone();
         let mut state = self.commit_collector(Kind::CreateCollector(create)).await?;
         let Some(wait) = wait else {
             let warnings = problem(&state, &name, &[RunState::Pending, RunState::Ok, RunState::Skipped]);
-            return Ok(Reply { revision: state.revision, warnings: Vec::from_iter(warnings), rows: None });
+            return Ok(Reply::done(&state, Vec::from_iter(warnings)));
         };
         self.task.extend_time_limit(wait);
         self.task.acknowledge().await?;
@@ -45,7 +44,7 @@ impl<T: StatementTask> Mutation<'_, T> {
             state = self.author.group.state_reader().newest();
         }
         let failure = problem(&state, &name, &[RunState::Ok, RunState::Skipped]);
-        let warnings = Vec::from_iter(failure.map(|why| coded(Diagnostic::new(DiagnosticCode::ChangeFailed, why))));
+        let warnings = Vec::from_iter(failure.map(|why| Diagnostic::new(DiagnosticCode::ChangeFailed, why)));
         Ok(Reply { revision: state.revision, warnings, rows: Some((state, Read::from(outcome_read(&name)?))) })
     }
 

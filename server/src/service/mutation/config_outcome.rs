@@ -7,14 +7,13 @@ use unum_catalog::State;
 use unum_catalog::config::rollout::reason_of;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
 use unum_catalog::pushed_rows::rows;
-use unum_proto::fallback::{self, CHANGE_FAILED};
+use unum_proto::stored_text;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::schemas::current::SOURCE_PROBLEMS;
 use unum_proto::stored::{Rollout, RolloutState, TargetDetails};
 use unum_sql::configure::{ConfigOperation, Configure};
 use unum_sql::tables::rollouts::state_name;
 use unum_sql::tables::unum::config::changes::is_failed;
-use unum_sql::warnings::coded;
 
 use crate::service::error::Error;
 use crate::service::rollout::{abbreviate_nodes, is_inconclusive};
@@ -69,17 +68,17 @@ pub(super) fn check_canaries(state: &State, change: ChangeId) -> Result<(), Erro
     }
 }
 
-pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -> Vec<String> {
+pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -> Vec<Diagnostic> {
     let rollout = state.rollout(change);
     if configure.options.dry_run {
         let stages = rollout.into_iter().flat_map(|rollout| &rollout.stages).zip(1..);
         let stages = stages.map(|(stage, number)| format!("stage {number}: {}", abbreviate_nodes(&stage.nodes)));
         let restarts = by_node(state, change, |setting, target| needs_restart(state, setting, target));
         let privileges = by_node(state, change, |setting, _| missing_privilege(state, setting));
-        return stages.chain(restarts).chain(privileges).collect();
+        return stages.chain(restarts).chain(privileges).map(Diagnostic::other).collect();
     }
     if configure.options.wait.is_none() {
-        return Vec::from_iter(kept_after_cancel(state, configure));
+        return Vec::from_iter(kept_after_cancel(state, configure).map(Diagnostic::other));
     }
     let rollback = rollout.and_then(|rollout| rollout.rollback).map(ChangeId::from);
     let verdict = rollout.and_then(|rollout| verdict(state, change, rollout));
@@ -104,11 +103,11 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
     notes.extend(kept_after_cancel(state, configure));
     let completed = rollout.filter(|rollout| rollout.state() == RolloutState::Completed && !rollout.reason.is_empty());
     notes.extend(completed.map(|rollout| rollout.reason.clone()));
-    let failed = (!failures.is_empty()).then(|| format!("{CHANGE_FAILED}{}", failures.join("; ")));
+    let failed = (!failures.is_empty()).then(|| format!("the change did not succeed: {}", failures.join("; ")));
     failed
-        .map(|message| coded(Diagnostic::new(DiagnosticCode::ChangeFailed, message)))
+        .map(|message| Diagnostic::new(DiagnosticCode::ChangeFailed, message))
         .into_iter()
-        .chain(notes)
+        .chain(notes.into_iter().map(Diagnostic::other))
         .collect()
 }
 
@@ -156,7 +155,7 @@ fn missing_privilege(state: &State, setting: &Setting) -> Option<String> {
     let mut accounts: Vec<_> = problems.map(|[_, rest @ ..]| rest.map(text)).collect();
     if accounts.is_empty() {
         let sources = rows(state, &setting.node, "sources", ["unavailable"]);
-        accounts.extend(sources.filter_map(|[unavailable]| fallback::read_only_account(text(unavailable))));
+        accounts.extend(sources.filter_map(|[unavailable]| stored_text::read_only_account(text(unavailable))));
     }
     accounts.into_iter().find_map(|[cause, remedy, exceptions]| {
         let is_granted = exceptions.split(' ').any(|key| key.eq_ignore_ascii_case(&setting.key));

@@ -9,7 +9,7 @@ use unum_catalog::rbac::{Denied, TableVisibility};
 use unum_catalog::rules::is_visible;
 use unum_catalog::{Command, Proposal, State};
 use unum_common::clock;
-use unum_proto::fallback;
+use unum_proto::stored_text;
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey};
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::{RolloutAction, RolloutState, RolloutStep, StartRollout};
@@ -136,7 +136,7 @@ fn check_evidence(
 /// Returns `None` if the change was built on an outdated state.
 async fn commit(author: &Author<'_>, change_key: &str, change: &Kind) -> Result<Option<Arc<State>>, Error> {
     match catalog::commit(author, change_key, change).await {
-        Err(Error::ChangeRefused(why)) if fallback::is_outdated(&why) => Ok(None),
+        Err(Error::ChangeRefused(why)) if stored_text::is_outdated(&why) => Ok(None),
         result => result.map(Some),
     }
 }

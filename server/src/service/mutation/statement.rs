@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use unum_catalog::change::CatalogChange;
 use unum_catalog::rbac::{AccountChange, Denied, Rights};
 use unum_catalog::{State, rules, views};
-use unum_proto::model::{Change, ChangeRequest, Principal};
+use unum_proto::model::{Diagnostic, Change, ChangeRequest, Principal};
 use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
 use unum_raft::ProposeError;
 use unum_sql::configure::{ConfigOperation, Configure, outcome_read};
@@ -44,14 +44,15 @@ pub(in crate::service) trait StatementTask: ReadState {
 /// The result of a mutating statement.
 pub(in crate::service) struct Reply {
     pub revision: u64,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Diagnostic>,
     /// The read that produces the result's rows, and its state.
     pub rows: Option<(Arc<State>, Read)>,
 }
 
 impl Reply {
-    fn done(state: &State, warnings: Vec<String>) -> Self {
-        Self { revision: state.revision, warnings, rows: None }
+    /// A reply without rows, whose warnings have no codes of their own.
+    pub(super) fn done(state: &State, warnings: Vec<String>) -> Self {
+        Self { revision: state.revision, warnings: warnings.into_iter().map(Diagnostic::other).collect(), rows: None }
     }
 }
 
@@ -110,7 +111,7 @@ impl<T: StatementTask> Mutation<'_, T> {
     pub(in crate::service) async fn change_views(&self, change: &ViewChange) -> Result<Reply, Error> {
         let check = |view| self.engine.check_view_change(change, Arc::new(view), &self.handle().memory);
         let mut reply = self.change_checked(views::FEATURE, views::permit, check).await?;
-        reply.warnings.extend(self.rules_without_views(change)?);
+        reply.warnings.extend(self.rules_without_views(change)?.into_iter().map(Diagnostic::other));
         Ok(reply)
     }
 
@@ -195,12 +196,15 @@ impl<T: StatementTask> Mutation<'_, T> {
             self.task.acknowledge().await?;
             config::wait_for_nodes(&self.author, &mut made, Instant::now() + wait).await;
         }
-        made.warnings.extend(config_outcome::warnings(&made.state, made.change, configure));
+
+        let mut warnings: Vec<_> = made.warnings.into_iter().map(Diagnostic::other).collect();
+        warnings.extend(config_outcome::warnings(&made.state, made.change, configure));
         if matches!(configure.what, ConfigOperation::Set { .. }) || configure.options.dry_run {
-            made.warnings.extend(super::idle_services::warning(&made.state, made.change, configure.options.dry_run));
+            let idle = super::idle_services::warning(&made.state, made.change, configure.options.dry_run);
+warnings.extend(idle.map(Diagnostic::other));
         }
         let read = Read::from(outcome_read(made.change, configure.options.dry_run)?);
         let state = config_outcome::state_for_result(&made.state, made.change);
-        Ok(Reply { revision: made.revision, warnings: made.warnings, rows: Some((state, read)) })
+        Ok(Reply { revision: made.revision, warnings, rows: Some((state, read)) })
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use unum_catalog::State;
 use unum_catalog::rbac::{Privilege, Rights};
-use unum_proto::model::{QueryId, SqlSession};
+use unum_proto::model::{Diagnostic, QueryId, SqlSession};
 use unum_raft::transport::Kill;
 use unum_sql::statement::NewSession;
 use unum_sql::{Command, Read, ReadContext, Rows, transaction};
@@ -24,7 +24,7 @@ impl QueryTask {
         let mutation = self.mutation();
         let Reply { revision, mut warnings, rows } = match command {
             Command::Nothing { why, session } => {
-                return self.done(why.into_iter().map(str::to_owned).collect(), session.map(|session| *session)).await;
+                return self.done(why.into_iter().map(Diagnostic::other).collect(), session.map(|session| *session)).await;
             }
             Command::SetSession(new) => return self.set_session(*new).await,
             Command::BeginSnapshot(session) => return self.begin_snapshot(*session).await,

@@ -40,7 +40,7 @@ impl ErrorCode {
             )
             | Error::TooMany(_)
             | Error::Stopping { .. } => Self::Unavailable,
-            Error::Sql(error) if error.is_unavailable() => Self::Unavailable,
+            Error::Sql(unum_sql::Error::Unavailable(_)) => Self::Unavailable,
             Error::Gone | Error::ChangeEnded(_) | Error::KillUnknown(_) => Self::Cancelled,
             Error::ChangeUnknown(_) => Self::Unknown,
             Error::Interrupted(_) | Error::Killed(_) | Error::KillFailed { .. } | Error::ChangeRefused(_) => {
@@ -52,6 +52,7 @@ impl ErrorCode {
                 | unum_sql::Error::Wrong(..)
                 | unum_sql::Error::Syntax(_)
                 | unum_sql::Error::Empty
+| unum_sql::Error::TooFewSamples(_)
                 | unum_sql::Error::Unknown(..)
                 | unum_sql::Error::ReadsOnly(_),
             ) => Self::InvalidArgument,

@@ -9,7 +9,6 @@ use arrow::datatypes::{Schema, SchemaRef};
 use tokio::sync::mpsc;
 use unum_common::thread_pool::Ended;
 use unum_proto::model::{Diagnostic, ReplicaId, ResultFooter, ResultHeader};
-use unum_sql::running::Running as Context;
 use unum_sql::{Origins, ResultHead};
 
 use super::Error;
@@ -83,8 +82,6 @@ pub struct ResultStream {
     /// The source of the remaining events, unless the result was complete from the start.
     source: Option<EventSource>,
     time: ResultTime,
-    /// Has the diagnostics of the warnings.
-    context: Context,
 }
 
 /// A query's time limit, which also covers reading the result.
@@ -106,7 +103,7 @@ impl ResultTime {
 
 impl ResultStream {
     /// Waits for the query's first event.
-    pub(super) async fn begun(mut source: EventSource, context: Context) -> Result<Self, Error> {
+    pub(super) async fn begun(mut source: EventSource) -> Result<Self, Error> {
         let (head, ready) = match source.next().await? {
             Event::Begun => (None, VecDeque::new()),
             Event::Head(head) => (Some(head), VecDeque::new()),
@@ -114,12 +111,12 @@ impl ResultStream {
             Event::Part(_) => return Err(Error::internal("the result has no header")),
         };
         let time = ResultTime(Arc::clone(&source.limit));
-        Ok(Self { head, ready, source: Some(source), time, context })
+        Ok(Self { head, ready, source: Some(source), time })
     }
 
     /// Wraps a complete result.
-    pub(super) fn whole(head: Head, ready: VecDeque<Part>, limit: Arc<TimeLimit>, context: Context) -> Self {
-        Self { head: Some(head), ready, source: None, time: ResultTime(limit), context }
+    pub(super) fn whole(head: Head, ready: VecDeque<Part>, limit: Arc<TimeLimit>) -> Self {
+        Self { head: Some(head), ready, source: None, time: ResultTime(limit) }
     }
 
     /// The time limit for producing and reading the result.
@@ -175,11 +172,6 @@ impl Parts {
     /// Returns the next buffered part without waiting.
     pub fn ready(&mut self) -> Option<Part> {
         self.0.ready.pop_front()
-    }
-
-    /// The diagnostic of each of the footer's warnings.
-    pub(crate) fn diagnostics(&self, footer: &ResultFooter) -> Vec<Diagnostic> {
-        self.0.context.diagnostics(&footer.warnings)
     }
 
     /// How many of the footer's warnings the statement itself raised. `SHOW WARNINGS` only repeats earlier ones.

@@ -206,7 +206,7 @@ impl QueryService {
         let known = match attempt {
             Ok(LookupAttempt::ToRun(known)) => known,
             Ok(LookupAttempt::Answered(head, parts)) => {
-                let result = ResultStream::whole(head, parts, limit, context);
+                let result = ResultStream::whole(head, parts, limit);
                 return replica.complete(&query, tracked, result_mode, Ok(result));
             }
             Err(error) => return replica.complete(&query, tracked, result_mode, Err(error)),
@@ -220,14 +220,14 @@ impl QueryService {
             limit: Arc::clone(&limit),
             handle,
             sender,
-            running: context.clone(),
+            running: context,
             state: traced.map(|(state, _)| state),
         };
         let handle = Arc::clone(tracked.query());
         let running = task.start(tracked, known, &self.threads);
         self.begun.notify_one();
         let source = EventSource { events, handle, limit, running, replica: replica.group.replica() };
-        ResultStream::begun(source, context).await
+        ResultStream::begun(source).await
     }
 
     /// Kills a local query or connection, and returns whether it existed.

@@ -12,7 +12,7 @@ use unum_catalog::State;
 use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
-use unum_proto::model::{Query, ResultFooter, SqlSession};
+use unum_proto::model::{Diagnostic, Query, ResultFooter, SqlSession};
 use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
 
 use super::lifecycle::{ResultMode, fail};
@@ -210,14 +210,14 @@ impl QueryTask {
     }
 
     /// Completes a statement that returns no rows.
-    pub(super) async fn done(&self, warnings: Vec<String>, session: Option<SqlSession>) -> Result<(), Error> {
+    pub(super) async fn done(&self, warnings: Vec<Diagnostic>, session: Option<SqlSession>) -> Result<(), Error> {
         self.done_at(self.replica.group.state_reader().newest().revision, warnings, session).await
     }
 
     pub(super) async fn done_at(
         &self,
         revision: u64,
-        warnings: Vec<String>,
+        warnings: Vec<Diagnostic>,
         session: Option<SqlSession>,
     ) -> Result<(), Error> {
         let header = self.replica.header(revision, &Coverage::default());
@@ -299,7 +299,7 @@ impl QueryTask {
         self.send_last(Event::Whole(head, parts)).await
     }
 
-    fn footer(&self, rows: u64, mut warnings: Vec<String>, session: Option<SqlSession>) -> ResultFooter {
+    fn footer(&self, rows: u64, mut warnings: Vec<Diagnostic>, session: Option<SqlSession>) -> ResultFooter {
         warnings.extend(unum_sql::warnings::taken());
         warnings.truncate(SESSION_WARNINGS_MAX);
         ResultFooter { rows, elapsed: self.limit.started().elapsed(), warnings, session }

@@ -79,12 +79,7 @@ pub struct Watch {
     due: Instant,
     /// The stage that the process list shows until the next run.
     idle_stage: &'static str,
-    /// Those of the last batch's warnings.
-    pub(crate) diagnostics: Vec<Diagnostic>,
 }
-
-/// A result's footer, and the diagnostics of its warnings.
-type Footer = (ResultFooter, Vec<Diagnostic>);
 
 impl Watch {
     /// Lists the watch in the process list and passes a read barrier, without running the query. `stop` ends the watch
@@ -120,7 +115,6 @@ impl Watch {
             memory,
             due,
             idle_stage,
-            diagnostics: Vec::new(),
         };
         watch.unless_ended(watch.pass_barrier()).await??;
         Ok(watch)
@@ -134,8 +128,7 @@ impl Watch {
         let revision = self.unless_ended(self.pass_barrier()).await??;
 
         let (started, previous) = (Instant::now(), self.held.take());
-        let (header, (footer, diagnostics), held, changes) = self.unless_ended(self.run(revision, previous)).await??;
-        self.diagnostics = diagnostics;
+        let (header, footer, held, changes) = self.unless_ended(self.run(revision, previous)).await??;
         let (is_snapshot, rows) = match changes {
             Some(changes) => (false, changes),
             None if self.request.resume.is_some_and(|token| token.hash == held.hash) => (false, held.rows.cleared()),
@@ -176,15 +169,14 @@ impl Watch {
         &self,
         revision: u64,
         previous: Option<ClientResult>,
-    ) -> Result<(ResultHeader, Footer, ClientResult, Option<Multiset>), Error> {
+    ) -> Result<(ResultHeader, ResultFooter, ClientResult, Option<Multiset>), Error> {
         self.listed.handle().set_stage("running");
         let query = Query { min_revision: revision.max(self.request.query.min_revision), ..self.request.query.clone() };
         let (head, mut parts) = self.queries.execute_watched(query, self.requester.clone()).await?.head().await?;
         let (batches, footer) = result::collect(&mut parts).await?;
-        let diagnostics = parts.diagnostics(&footer);
         drop(parts);
         let (held, changes) = off_runtime(move || ClientResult::compare(previous, &head.schema, &batches)).await?;
-        Ok((head.header, (footer, diagnostics), held, changes))
+        Ok((head.header, footer, held, changes))
     }
 
     async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Result<T, query::Error> {

@@ -189,7 +189,7 @@ impl Replica {
     async fn try_query(&mut self, sql: &str, parameters: &[Value]) -> Result<String, Error> {
         let run = async { (self.fixture.answer_with(sql, parameters).await, unum_sql::warnings::taken()) };
         let (answer, warnings) = scope(Running::default(), run).await;
-        self.warnings = [self.fixture.warnings(), &warnings].concat();
+        self.warnings = self.fixture.diagnostics().iter().chain(&warnings).map(ToString::to_string).collect();
         let lines = answer?.map(|answer| answer.lines()).unwrap_or_default();
         Ok(lines.lines().map(|line| line.replace("\"\"", "")).collect::<Vec<_>>().join("; "))
     }

@@ -27,30 +27,24 @@ const LOCKS: &str = "lock_waits(waiting_id uint, blocking_id uint, object text, 
 
 struct Server<'a> {
     replica: Mutex<&'a mut Replica>,
-    has_totals: bool,
     queries: Mutex<Vec<String>>,
 }
 
 impl<'a> Server<'a> {
-    fn new(replica: &'a mut Replica, has_totals: bool) -> Self {
-        Self { replica: Mutex::new(replica), has_totals, queries: Mutex::default() }
+    fn new(replica: &'a mut Replica) -> Self {
+        Self { replica: Mutex::new(replica), queries: Mutex::default() }
     }
 }
 
 #[async_trait]
 impl Sql for Server<'_> {
     async fn select(&self, sql: &str) -> Result<Rows, Failure> {
-        if !self.has_totals && (sql.contains("totals(") || sql.contains("rates(")) {
-            // The error message that release 0.2.0 returns.
-            return Err(Failure::Missing("unknown table unum.totals; see SHOW TABLES".into()));
-        }
         self.queries.lock().await.push(sql.to_owned());
         let mut replica = self.replica.lock().await;
         let run = async { (replica.fixture.answer_once(sql, &[]).await, unum_sql::warnings::taken()) };
-        let running = Running::default();
-        let (answer, warnings) = scope(running.clone(), run).await;
+        let (answer, warnings) = scope(Running::default(), run).await;
         let answer = answer.map_err(|error| match error {
-            Error::Unknown(Named::Table | Named::Column, message) => Failure::Missing(message),
+            Error::Unknown(Named::Table | Named::Column, _) => Failure::Missing,
             error => Failure::Failed(error.to_string()),
         })?;
         let mut records = Vec::new();
@@ -63,7 +57,7 @@ impl Sql for Server<'_> {
                 records.push(Record(names.map(|name| (name.clone(), row.get(name).unwrap())).collect()));
             }
         }
-        Ok(Rows { records, warnings: running.diagnostics(&[replica.fixture.warnings(), &warnings].concat()) })
+        Ok(Rows { records, warnings: [replica.fixture.diagnostics(), &warnings].concat() })
     }
 }
 
@@ -103,7 +97,7 @@ async fn report_of_problems(columns: &str, problems: &str) -> Json {
         replica.sample();
     }
     let request = Request { from: at(1), to: at(3), nodes: Nodes::default(), reference: Reference::Preceding };
-    let server = Server::new(&mut replica, true);
+    let server = Server::new(&mut replica);
     json!(unum_report::collect(&server, &request, &mut |_| {}).await.unwrap())
 }
 
@@ -138,7 +132,7 @@ async fn continuous_screening_reads_each_interval_once_and_finds_the_same_incide
         let Some(start) = minute.checked_sub(6).filter(|start| *start >= 4) else { continue };
         let reference = Reference::Range(at(start - 4), at(start));
         let request = Request { from: at(start), to: at(minute), nodes: Nodes::default(), reference };
-        let server = Server::new(&mut replica, true);
+        let server = Server::new(&mut replica);
         let diagnose =
             |screening| unum_report::diagnose_selected(&server, &request, at(minute - 3), &|_| true, screening);
         let remembered = diagnose(Some(&screening)).await.unwrap();
@@ -157,10 +151,10 @@ async fn continuous_screening_reads_each_interval_once_and_finds_the_same_incide
     assert_eq!(json!(kinds), json!([[], [["slower_statement"]]]));
 }
 
-async fn report(replica: &mut Replica, has_totals: bool) -> Json {
+async fn report(replica: &mut Replica) -> Json {
     let (from, to) = (at(REFERENCE_MINUTES), at(MINUTES));
     let request = Request { from, to, nodes: Nodes::default(), reference: Reference::Preceding };
-    let server = Server::new(replica, has_totals);
+    let server = Server::new(replica);
     let report = unum_report::collect(&server, &request, &mut |_| {}).await.unwrap();
     assert!(!report.has(Status::Failed), "{report:#?}");
     json!(report)
@@ -179,40 +173,37 @@ fn project(rows: &Json, pointers: &[&str]) -> Json {
 
 #[tokio::test]
 #[ignore = "area tier"]
-async fn long_range_report_finds_short_incidents_with_and_without_precomputed_totals() {
+async fn long_range_report_finds_short_incidents() {
     let mut replica = Replica::new();
     for minute in 0..=MINUTES {
         push_minute(&mut replica, minute);
         replica.sample();
     }
-    for has_totals in [true, false] {
-        let report = report(&mut replica, has_totals).await;
-        let sections = report["sections"].as_array().unwrap();
-        let tables = || sections.iter().flat_map(|section| section["tables"].as_array().unwrap());
-        let table = |id: &str| tables().find(|table| table["id"] == id).unwrap();
-        let rows = |id: &str, pointers: &[&str]| project(&table(id)["rows"], pointers);
+    let report = report(&mut replica).await;
+    let sections = report["sections"].as_array().unwrap();
+    let tables = || sections.iter().flat_map(|section| section["tables"].as_array().unwrap());
+    let table = |id: &str| tables().find(|table| table["id"] == id).unwrap();
+    let rows = |id: &str, pointers: &[&str]| project(&table(id)["rows"], pointers);
 
-        assert_eq!(
-            project(&report["findings"], &["/kind", "/db_time_s", "/onset/to"]),
-            json!([
-                ["failing_statement", null, at(130)],
-                ["slower_statement", 90, at(230)],
-                ["lock_waits", 50, at(270)]
-            ])
-        );
-        let is_narrowed = table("regressions")["sql"].as_str().unwrap().contains("digest IN ('slowed')");
-        assert_eq!(is_narrowed, has_totals);
-        assert_eq!(rows("statement_errors", &["/errors", "/percent"]), json!([[40, 40], [1, 100]]));
-        assert_eq!(rows("schema_changes", &["/seen_at", "/executions"]), json!([[at(200), 2], [at(150), 1]]));
-        let top = rows("top_statements", &["/digest", "/db_time_s", "/per_second", "/reference_per_second"]);
-        assert_eq!(top[0], json!(["steady", 30 * (MINUTES - REFERENCE_MINUTES), 10, 10]));
+    assert_eq!(
+        project(&report["findings"], &["/kind", "/db_time_s", "/onset/to"]),
+        json!([
+            ["failing_statement", null, at(130)],
+            ["slower_statement", 90, at(230)],
+            ["lock_waits", 50, at(270)]
+        ])
+    );
+    assert!(table("regressions")["sql"].as_str().unwrap().contains("digest IN ('slowed')"));
+    assert_eq!(rows("statement_errors", &["/errors", "/percent"]), json!([[40, 40], [1, 100]]));
+    assert_eq!(rows("schema_changes", &["/seen_at", "/executions"]), json!([[at(200), 2], [at(150), 1]]));
+    let top = rows("top_statements", &["/digest", "/db_time_s", "/per_second", "/reference_per_second"]);
+    assert_eq!(top[0], json!(["steady", 30 * (MINUTES - REFERENCE_MINUTES), 10, 10]));
 
-        let holders = rows("lock_holders", &["/blocking_id", "/waiters", "/longest_s", "/seen_at"]);
-        assert_eq!([&holders[0], &holders[19]], [&json!([1, 12, 1275, at(265)]), &json!([1251, 1, 251, at(251)])]);
-        let changes: Json = (0..20).map(|age| json!([at(MINUTES - 10 * age)])).collect();
-        assert_eq!(rows("settings", &["/seen_at"]), changes);
-        assert_eq!([&table("settings")["is_truncated"], &table("lock_holders")["is_truncated"]], [true; 2]);
-        let requests = &sections[1]["charts"][1]["series"][0]["values"];
-        assert_eq!([&requests[0], &requests[83]], [1.0, 0.0]);
-    }
+    let holders = rows("lock_holders", &["/blocking_id", "/waiters", "/longest_s", "/seen_at"]);
+    assert_eq!([&holders[0], &holders[19]], [&json!([1, 12, 1275, at(265)]), &json!([1251, 1, 251, at(251)])]);
+    let changes: Json = (0..20).map(|age| json!([at(MINUTES - 10 * age)])).collect();
+    assert_eq!(rows("settings", &["/seen_at"]), changes);
+    assert_eq!([&table("settings")["is_truncated"], &table("lock_holders")["is_truncated"]], [true; 2]);
+    let requests = &sections[1]["charts"][1]["series"][0]["values"];
+    assert_eq!([&requests[0], &requests[83]], [1.0, 0.0]);
 }

@@ -66,13 +66,6 @@ fn table_event(name: &Name, verb: &str) -> Event {
     event(name, format!("Table {}.{} was {verb}", name.0, name.1))
 }
 
-/// Removes the rows of materialized views, which a replica before 0.5.0 would report as drift from an older agent's rows.
-pub(crate) fn withhold_views(table: &mut TableSnapshot) {
-    let is_own = table.schema.name.as_str() == TABLE && table.schema.position("is_server_complete").is_some();
-    let Some(at) = table.schema.position("definition").filter(|_| is_own) else { return };
-    table.rows.retain(|row| !matches!(&row[at], Value::Text(lines) if lines.contains(MATERIALIZED_VIEW)));
-}
-
 impl Definitions {
     /// Forgets the other databases. That is no event, because they may only have become invisible.
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&str) -> bool) {

@@ -40,41 +40,6 @@ const SIGNAL_CODES: [u64; 3] = [1642, 1643, 1644];
 /// `performance_schema` may have truncated a message of this length.
 const TRUNCATED_MESSAGE_BYTES: usize = 125;
 
-/// Removes the tables that replicas below feature level 3 would show to every reader, and reports that in `sources`.
-pub(crate) fn withhold_restricted(tables: &mut Vec<TableSnapshot>) {
-    tables.retain(|table| !is_restricted(table));
-    for sources in tables.iter_mut().filter(|table| table.schema.name.as_str() == SOURCES.name) {
-        let [Some(collected), Some(unavailable)] = ["tables", "unavailable"].map(|name| sources.schema.position(name))
-        else {
-            continue;
-        };
-        for row in &mut sources.rows {
-            let Value::Text(names) = &row[collected] else { continue };
-            let withheld: Vec<_> =
-                names.split(", ").filter(|name| RESTRICTED.iter().any(|own| own.name == *name)).collect();
-            if withheld.is_empty() {
-                continue;
-            }
-            let note = format!(
-                "{}: withheld until the cluster reports feature level 3; see `unum upgrade status`",
-                withheld.join(", ")
-            );
-            row[unavailable] = match &row[unavailable] {
-                Value::Text(others) => format!("{note}; {others}").into(),
-                _ => note.into(),
-            };
-        }
-    }
-}
-
-/// A user's table of the same name has other columns, and is not restricted.
-fn is_restricted(table: &TableSnapshot) -> bool {
-    let columns = || table.schema.columns.iter().map(|column| column.name.as_str());
-    RESTRICTED
-        .iter()
-        .any(|own| own.name == table.schema.name.as_str() && columns().eq(own.columns.iter().map(|(name, ..)| *name)))
-}
-
 #[derive(Debug)]
 struct LogRow {
     /// The entry without its time and session, so that repeated entries share a row.

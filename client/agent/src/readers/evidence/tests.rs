@@ -84,14 +84,3 @@ fn an_event_in_a_log_has_the_time_of_its_entry_in_utc() {
     }
     assert_eq!(column(&mut evidence, EVENTS.name, "time"), [Value::Timestamp(1_709_294_400_000_000)]);
 }
-
-#[test]
-fn withheld_tables_are_reported_and_a_custom_table_with_the_same_name_is_still_pushed() {
-    let mut sources = Rows::of(&SOURCES);
-    sources.add([("tables", "database_log, status".into())]);
-    let own = unum_sdk::Table::new(EVENTS.name, &EVENTS.columns[..2]).unwrap().snapshot();
-    let mut tables = vec![sources.snapshot(), evidence(1).log_table(), own.clone()];
-    withhold_restricted(&mut tables);
-    assert_eq!(tables[1..], [own]);
-    assert!(format!("{:?}", tables[0].rows).contains("database_log: withheld"));
-}

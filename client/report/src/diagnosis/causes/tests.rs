@@ -4,7 +4,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::fmt::Write;
 
 use super::*;
-use crate::counters::Counters;
 use crate::diagnosis::case::{Evidence, History, Query};
 use crate::model::{Link, Source};
 use crate::range::{Sample, Samples};
@@ -59,7 +58,6 @@ fn trial(cause: &Cause, engine: &str, class: Class, lines: &[&str], status: Stat
         samples: &samples,
         range,
         reference,
-        counters: Counters::Stored,
         has_problem_rows: false,
         results: HashMap::new(),
     };

@@ -14,7 +14,6 @@ use super::screening::{Summary, all_nodes, summaries};
 use super::signals::{DROP_RATE_MIN, DROP_RATIO, EXECUTIONS, Feed, HIGH_LAG, STATEMENT_TIME, Signal};
 use super::statements::{LOAD_SHARE_MIN, SLOWER_SESSIONS_MIN};
 use crate::context::NODE;
-use crate::counters::{Counters, STATEMENTS};
 use crate::diagnosis::case::Reader;
 use crate::model::Range;
 use crate::range::SLICE_INTERVALS;
@@ -168,7 +167,7 @@ async fn with_failing_statement(reader: &mut Reader<'_>, nodes: &BTreeSet<String
         return Ok(Vec::new());
     }
     let (range, selected) = (reader.context.screened, condition(reader, nodes));
-    let statements = reader.context.counters.totals(STATEMENTS, &range);
+    let statements = range.call("totals", "statements_summary");
     let counted = format!(
         "SELECT {NODE} AS node, MAX(sum_errors / interval_s) AS rate FROM {statements} t WHERE {selected}
   AND sum_errors >= {STEADY_RATE_MIN} * interval_s AND exec_count <= (1 + {SUCCESS_SHARE_MAX}) * sum_errors GROUP BY 1"
@@ -200,13 +199,7 @@ WHERE COALESCE(exec_count, 0) <= {SUCCESS_SHARE_MAX} * error_count GROUP BY 1",
 async fn with_regressed_statement(reader: &mut Reader<'_>, nodes: &BTreeSet<String>) -> Result<Vec<Suspect>, Error> {
     let (context, mut nodes, mut suspects) = (reader.context, nodes.clone(), Vec::new());
     let (range, reference) = (&context.screened, context.reference);
-    let (current, samples) = match context.counters {
-        Counters::Stored => (range.coarse_statements(), "previous_sample_id AS first_sample, sample_id".into()),
-        Counters::Emulated => (
-            context.counters.totals(STATEMENTS, range),
-            format!("{} AS first_sample, {}", range.first_sample, range.last_sample),
-        ),
-    };
+    let current = range.coarse_statements();
     // Check a short prefix of the reference first, unless the range is so long that reading it twice costs more.
     let glance = (range.intervals().max(GLANCE_INTERVALS) < reference.intervals())
         .then_some(Range { last_sample: reference.first_sample + GLANCE_INTERVALS, ..reference });
@@ -219,11 +212,11 @@ async fn with_regressed_statement(reader: &mut Reader<'_>, nodes: &BTreeSet<Stri
             "SELECT c.node, first_sample, last_sample, MAX(c.peak_rate) / 1e9 AS sessions
 FROM (SELECT {NODE} AS node, digest, MAX(peak_rate) AS peak_rate, MAX(peak_average) AS peak_average FROM {} t
   WHERE {selected} AND peak_rate / 1e9 >= {SLOWER_SESSIONS_MIN} / 3 GROUP BY 1, 2) r
-RIGHT JOIN (SELECT {NODE} AS node, digest, peak_rate, peak_average, {samples} AS last_sample FROM {current} t
+RIGHT JOIN (SELECT {NODE} AS node, digest, peak_rate, peak_average, previous_sample_id AS first_sample, sample_id AS last_sample FROM {current} t
   WHERE {selected} AND peak_rate / 1e9 >= {SLOWER_SESSIONS_MIN}) c ON r.node = c.node AND r.digest = c.digest
 WHERE r.digest IS NULL OR c.peak_average >= {SLOWDOWN_MIN} * r.peak_average OR c.peak_rate >= {GROWTH_MIN} * r.peak_rate
 GROUP BY 1, 2, 3",
-            context.counters.totals(STATEMENTS, &part)
+            part.call("totals", "statements_summary")
         );
         let suspect = |row: &Record| {
             let range = context.samples.span(row.count("first_sample"), row.count("last_sample"))?;

@@ -119,14 +119,13 @@ pub(super) async fn summaries(
     nodes: &str,
     intervals: u64,
 ) -> Result<Option<Summaries>, Error> {
-    let counters = reader.context.counters;
     if let Some(screening) = reader.context.screening {
         match screening.unread(feed, range) {
             None => return Ok(Some(screening.summaries(feed, range))),
             Some(unread) if unread.intervals() <= NEW_INTERVALS_MAX => {
                 let sql = format!(
                     "SELECT {NODE} AS node, t.* FROM ({}) t",
-                    feed.sql(counters, &unread, &all_nodes(reader, feed), 1)
+                    feed.sql(&unread, &all_nodes(reader, feed), 1)
                 );
                 return Ok(rows(reader, feed, sql).await?.map(|rows| {
                     screening.add(feed, &unread, &rows);
@@ -141,7 +140,7 @@ pub(super) async fn summaries(
         FUNCTIONS.map(|function| format!("{function}(`{name}` * 1e0) AS {function}_{name}"))
     });
     let columns = columns.collect::<Vec<_>>().join(", ");
-    let series = feed.sql(counters, range, nodes, intervals.div_ceil(GAUGE_SAMPLES_MAX).max(1));
+    let series = feed.sql(range, nodes, intervals.div_ceil(GAUGE_SAMPLES_MAX).max(1));
     let summarize = |row: &Record| {
         let summary = |Signal { name, .. }: &Signal| {
             let [low, mean, peak] = FUNCTIONS.map(|function| row.value(&format!("{function}_{name}")));

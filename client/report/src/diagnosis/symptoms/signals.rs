@@ -5,7 +5,6 @@ use unum_sdk::NodeDescription;
 
 use super::Class;
 use super::episodes::{self, Episode, Point, Threshold};
-use crate::counters::Counters;
 use crate::diagnosis::case::{Case, Evidence, Outcome};
 use crate::diagnosis::evidence::DATABASE_KINDS;
 use crate::model::Range;
@@ -169,11 +168,11 @@ impl Feed {
 
     /// Builds a query with a row per node and sample, and a column per signal. Status values are expensive to read, so
     /// only every `stride`-th sample of them is included.
-    pub(super) fn sql(self, counters: Counters, range: &Range, nodes: &str, stride: u64) -> String {
+    pub(super) fn sql(self, range: &Range, nodes: &str, stride: u64) -> String {
         let samples = format!("sample_id BETWEEN {} AND {}", range.first_sample + 1, range.last_sample);
         let metrics =
             format!("metric IN ({})", self.signals().map(|one| one.input.sql()).collect::<Vec<_>>().join(",\n    "));
-        let sums = |table| range.call(if counters == Counters::Stored { "node_totals" } else { "deltas" }, table);
+        let sums = |table| range.call("node_totals", table);
         let from = match self {
             Self::Nodes => {
                 let expects_pushes = NodeDescription::expects_pushes_sql();
@@ -224,7 +223,7 @@ impl Feed {
 impl Signal {
     pub(super) fn evidence<'a>(&self, case: Case<'a>) -> Outcome<&'a Evidence> {
         let stride = case.range.intervals().div_ceil(crate::range::SLICE_INTERVALS).max(1);
-        let sql = self.feed.sql(case.history.counters, &case.range, &case.own(), stride);
+        let sql = self.feed.sql(&case.range, &case.own(), stride);
         case.query(self.feed.subject(), format!("{sql} ORDER BY sample_id"))
     }
 

@@ -18,9 +18,6 @@ const SKEW_FAILURE_S: f64 = 10.0;
 /// The client certificate is reported when this much time, or a sixth of its lifetime if that is shorter, is left.
 const EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// The only released version that does not measure the latency to its peers.
-const VERSION_WITHOUT_LATENCY: &str = "0.1.0";
-
 const FIX_QUORUM: &str = "resolve the problems under quorum, then run `unum doctor` again";
 const FIX_QUERY: &str = "resolve that error, then run `unum doctor` again";
 
@@ -195,12 +192,6 @@ fn peer_latency(survey: &Survey) -> Check {
     }
     let mut check =
         Check::new(PEER_LATENCY, "no replica reports round trips above two thirds of the heartbeat interval");
-    for (id, version) in survey.versions() {
-        if version == VERSION_WITHOUT_LATENCY {
-            let message = format!("replica {id} runs {version}, which does not measure it");
-            check.add(Unknown, message, "upgrade the replica; see docs/UPGRADES.md#rolling-upgrade");
-        }
-    }
     // A probe that gets no reply raises no latency alarm.
     let mut raised = survey.alarms().flat_map(|(_, raised)| raised.iter().flatten());
     let is_partitioned = survey.read.is_err() || raised.any(|alarm| alarms::classify(alarm).0 == QUORUM);
@@ -278,10 +269,9 @@ mod tests {
     #[test]
     fn checks_warn_on_faults_and_report_unknown_without_data() {
         type Case = (fn(&mut Survey), &'static str);
-        let cases: [Case; 14] = [
+        let cases: [Case; 13] = [
             (|_| {}, "ok ok ok ok ok skipped ok"),
             (|s| s.replicas[1].status.version = "0.3.0".into(), "ok WARNING ok ok ok skipped ok"),
-            (|s| s.replicas[1].status.version = "0.1.0".into(), "ok WARNING ok UNKNOWN ok skipped ok"),
             (|s| s.replicas[1].clock = Ok(Clock { offset_s: -3.0, error_s: 0.1 }), "ok ok WARNING ok ok skipped ok"),
             (|s| s.replicas[1].clock = Ok(Clock { offset_s: 1.2, error_s: 0.4 }), "ok ok ok ok ok skipped ok"),
             (|s| s.replicas[1].clock = Ok(Clock { offset_s: 0.0, error_s: 2.0 }), "ok ok UNKNOWN ok ok skipped ok"),

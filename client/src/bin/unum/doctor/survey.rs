@@ -183,7 +183,7 @@ async fn examine(client: &Client) -> Result<Replica, String> {
 }
 
 async fn read_status(client: &Client) -> Result<ReplicaStatus, String> {
-    client.statuses().await.pop().ok_or("the client has no endpoint")?.1
+    client.statuses().await.pop().ok_or("the client has no endpoint")?.1.map_err(|failure| failure.message)
 }
 
 async fn read_clock(client: &Client) -> Result<Clock, Error> {

@@ -1,6 +1,6 @@
 //! `information_schema.session_warnings`: the previous statement's warnings, for SHOW WARNINGS.
 
-use unum_proto::model::Row;
+use unum_proto::model::{Diagnostic, Row};
 use unum_proto::typed_rows;
 
 use crate::mysql::warnings;
@@ -9,10 +9,10 @@ use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {
     const COLUMNS;
-    fn row(position: usize, message: &str) {}
+    fn row(position: usize, warning: &Diagnostic) {}
     "LEVEL": Text, "Always Warning" => "Warning";
-    "CODE": Int64, "MySQL warning code: 1292 for an invalid value, 1365 for division by zero, otherwise 1105" => warnings::code(message);
-    "MESSAGE": Text, "Warning text" => message;
+    "CODE": Int64, "MySQL warning code: 1292 for an invalid value, 1365 for division by zero, otherwise 1105" => warnings::code(warning);
+    "MESSAGE": Text, "Warning text" => warning.message.as_str();
     "ORDINAL_POSITION": UInt64, "Position in the list, starting at 1" => position as u64 + 1;
 }
 
@@ -27,5 +27,5 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 fn rows(view: &ReadContext) -> Vec<Row> {
-    view.session.warnings.iter().enumerate().map(|(position, message)| row(position, message)).collect()
+    view.session.warnings.iter().enumerate().map(|(position, warning)| row(position, warning)).collect()
 }

@@ -27,7 +27,6 @@ use super::information_schema::pushed_audit_log;
 use super::reader::Reader;
 use crate::Limits;
 use crate::history::HistoryTable;
-use crate::mysql::warnings::coded;
 use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, listed_name};
 use crate::variables::Context;
 
@@ -62,7 +61,7 @@ pub struct Coverage {
     /// Nodes with rows in the tables that were read, and those that owe a collector its result.
     pub nodes_total: u32,
     /// Warnings about the result, such as stale nodes.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Diagnostic>,
 }
 
 /// The object that a table name resolves to.
@@ -322,8 +321,8 @@ impl ReadContext {
         let (nodes_up, nodes_total) = self.nodes_read(tables);
         let mut warnings = self.local_table_warnings(tables);
         let findings = self.finding_warnings(tables).into_iter();
-        warnings.extend(findings.map(|message| coded(Diagnostic::new(DiagnosticCode::FindingsIncomplete, message))));
-        warnings.extend(super::schema_drift::warning(self, tables).map(coded));
+        warnings.extend(findings.map(|message| Diagnostic::new(DiagnosticCode::FindingsIncomplete, message)));
+        warnings.extend(super::schema_drift::warning(self, tables));
         warnings.extend(self.overdue_warnings(tables));
         if nodes_up != nodes_total {
             warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));

@@ -48,7 +48,6 @@ pub(crate) struct Content<'a> {
 pub(crate) struct Summary {
     pub(crate) header: ResultHeader,
     pub(crate) footer: ResultFooter,
-    pub(crate) diagnostics: Vec<Diagnostic>,
 }
 
 /// The part of a batch that differs between followers.

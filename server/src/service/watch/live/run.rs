@@ -55,7 +55,7 @@ impl Run {
         let Self { query, requester, owner, state, previous, .. } = self;
         let (head, mut parts) = queries.execute_traced(query, requester, state, trace).await?.head().await?;
         let (batches, footer) = result::collect(&mut parts).await?;
-        let summary = Summary { header: head.header, diagnostics: parts.diagnostics(&footer), footer };
+        let summary = Summary { header: head.header, footer };
         drop(parts);
         let previous_bytes = previous.as_ref().map_or(0, |previous| previous.memory.amount);
         let bytes = previous_bytes.max(batches.iter().map(RecordBatch::get_array_memory_size).sum());

@@ -278,7 +278,7 @@ async fn versions_that_stalled_followers_hold_are_dropped_beyond_a_limit() {
     let mut retired = Retired::default();
     let held = [(); 3].map(|()| {
         let summary =
-            encoding::Summary { footer: model.summary.footer.clone(), diagnostics: Vec::new(), ..model.summary };
+            encoding::Summary { footer: model.summary.footer.clone(), ..model.summary };
         let large =
             version::Version::after(None, (model.rows.schema_ref(), &[]), summary, &|_| model.memory.another(30 << 20))
                 .unwrap();

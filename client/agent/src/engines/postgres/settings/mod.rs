@@ -13,7 +13,7 @@ mod preload;
 mod reload_log;
 mod values;
 
-use unum_proto::fallback::READ_ONLY_ACCOUNT;
+use unum_proto::stored_text::READ_ONLY_ACCOUNT;
 use unum_proto::model::ConfigType;
 use unum_sdk::DiagnosticCode;
 use unum_sdk::config::ConfigEntry;
