@@ -147,7 +147,7 @@ async fn external_ca_certificates_map_to_identities() -> anyhow::Result<()> {
     root.query("GRANT reader TO ann, bob").await?;
     let ann = client(company.issue("/O=Corp", "email:ann@corp.example", &cluster.dir().join("ann"))?)?;
     assert_eq!(read_counter(&ann, "a").await?, 7);
-    let trusted_ca = Certificates::believed(&cluster.dir().join("ann"))?;
+    let trusted_ca = Certificates::read_ca(&cluster.dir().join("ann"))?;
     let bob = Client::builder(cluster.endpoints()).timeout(WAIT_TIMEOUT).certificates(Some(trusted_ca));
     let bob = bob.password("bob", "correct horse").build()?;
     assert_eq!(read_counter(&bob, "a").await?, 7);

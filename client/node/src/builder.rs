@@ -236,7 +236,7 @@ impl NodeBuilder {
 
         let certificates = match (&self.certs, &self.login) {
             (Some(dir), None) => Some(Certificates::read(dir)?),
-            (Some(dir), Some(_)) => Some(Certificates::believed(dir)?),
+            (Some(dir), Some(_)) => Some(Certificates::read_ca(dir)?),
             (None, None) => None,
             (None, Some(_)) => {
                 let remedy = "pass a directory with replicas-authority.pem to `NodeBuilder::certs`";

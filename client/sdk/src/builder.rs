@@ -1,5 +1,6 @@
 //! Client construction: [`Client::connect`] and [`Client::builder`].
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use unum_proto::model::limits::QUERY_TIMEOUT_MS_DEFAULT;
@@ -30,6 +31,7 @@ impl Client {
 pub struct ClientBuilder {
     endpoints: Vec<String>,
     dialer: Dialer,
+    certs: Option<PathBuf>,
     timeout: Duration,
     consistency: Consistency,
     user: String,
@@ -40,6 +42,7 @@ impl ClientBuilder {
         Self {
             endpoints,
             dialer: Dialer::default(),
+            certs: None,
             timeout: Duration::from_millis(QUERY_TIMEOUT_MS_DEFAULT.into()),
             consistency: Consistency::Linearizable,
             user: String::new(),
@@ -60,15 +63,21 @@ impl ClientBuilder {
         self
     }
 
-    /// Sets the client certificate and the trusted CA for a cluster that uses TLS. By default, TLS is off.
+    /// Uses TLS, with the certificate directory `dir`. With a [`password`](Self::password), only its CA is read. By
+    /// default, TLS is off.
+    #[must_use]
+    pub fn certs(self, dir: impl Into<PathBuf>) -> Self {
+        Self { certs: Some(dir.into()), ..self }
+    }
+
+    /// Uses TLS with certificates that are already loaded, unless [`certs`](Self::certs) is set.
     #[must_use]
     pub fn certificates(mut self, certificates: Option<Certificates>) -> Self {
         self.dialer.certificates = certificates;
         self
     }
 
-    /// Authenticates by password. This requires TLS without a client certificate: pass the result of
-    /// [`Certificates::believed`] to [`ClientBuilder::certificates`].
+    /// Authenticates by password. This requires TLS; see [`ClientBuilder::certs`].
     #[must_use]
     pub fn password(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = user.into();
@@ -108,17 +117,18 @@ impl ClientBuilder {
     /// Creates a client that connects on first use, for programs that may start before the replicas.
     ///
     /// # Errors
-    /// [`Error::Refused`] if there are no endpoints, an address is invalid, or a password is set without TLS or
-    /// together with a client certificate.
+    /// [`Error::Refused`] if there are no endpoints, an address or a certificate is invalid, or a password is set
+    /// without TLS or together with a client certificate.
     ///
     /// # Panics
     /// If called outside a Tokio runtime.
-    pub fn build(self) -> Result<Client, Error> {
+    pub fn build(mut self) -> Result<Client, Error> {
+        self.read_certs()?;
         let own = self.dialer.certificates.as_ref().and_then(Certificates::own);
         if let (Some(_), Some(own)) = (&self.dialer.log_in, own) {
             let why = format!(
-                "cannot use both the certificate of {} and the password of {}; to log in by password, load the \
-                 directory with Certificates::believed",
+                "cannot use both the certificate of {} and the password of {}; to log in by password, pass the \
+                 directory to ClientBuilder::certs",
                 own.who, self.user
             );
             return Err(Error::Refused(why));
@@ -136,10 +146,19 @@ impl ClientBuilder {
     ///
     /// # Errors
     /// Those of [`ClientBuilder::build`], and [`Error::Unreachable`] if no endpoint accepts a connection.
-    pub async fn connect(self) -> Result<Client, Error> {
+    pub async fn connect(mut self) -> Result<Client, Error> {
+        self.read_certs()?;
         let dialer = self.dialer.clone();
         let client = self.build()?;
         client.find_reachable(&dialer).await?;
         Ok(client)
+    }
+
+    fn read_certs(&mut self) -> Result<(), Error> {
+        if let Some(dir) = self.certs.take() {
+            let read = if self.dialer.log_in.is_some() { Certificates::read_ca } else { Certificates::read };
+            self.dialer.certificates = Some(read(&dir)?);
+        }
+        Ok(())
     }
 }

@@ -75,9 +75,9 @@ async fn nested_values_are_filtered_in_sql_and_decode_again() -> Result<()> {
     let second = jobs().remove(1);
     for table in ["cluster_jobs", "cluster_typed", "cluster_inferred"] {
         let result = client.query(&format!("SELECT * FROM {table} ORDER BY id")).await?;
-        assert_eq!(result.decode_nested::<Job>()?, jobs(), "{table}");
-        let with_text = |job: Job| Job { extra: job.extra.to_string().into(), ..job };
-        assert_eq!(result.decode::<Job>()?, Vec::from_iter(jobs().into_iter().map(with_text)), "{table}");
+        assert_eq!(result.decode::<Job>()?, jobs(), "{table}");
+        let followed = node.query::<Job>(&format!("SELECT * FROM {table} ORDER BY id")).await?;
+        assert_eq!(*followed.rows, jobs(), "{table}");
 
         for condition in ["'tag 2' MEMBER OF (tags)", "retries->'$.smtp' > 1", "outcome->'$.Failed.code' = 550"] {
             assert_eq!(

@@ -11,7 +11,7 @@ use unum_proto::wire::{AddedRow, FollowReply, ResultColumn};
 use super::LiveResult;
 use crate::Error;
 use crate::mapping::cell::Datum;
-use crate::mapping::decode::{Preference, ResultRow, decode_rows};
+use crate::mapping::decode::{ResultRow, decode_rows};
 
 /// The maximum number of rows in a result. A replica's own limit is much lower.
 const ROWS_MAX: usize = 1_000_000;
@@ -111,7 +111,7 @@ impl ResultCopy {
 
     pub(super) fn decode<T: DeserializeOwned>(&self) -> Result<Arc<[T]>, Error> {
         let rows = self.rows.iter().map(|values| CopiedRow { columns: &self.columns, values });
-        match catch_unwind(|| decode_rows(rows, Preference::Text)) {
+        match catch_unwind(|| decode_rows(rows)) {
             Ok(rows) => rows.map(Arc::from),
             Err(_) => Err(Error::Refused("cannot decode the result: the row type's `Deserialize` panicked".into())),
         }

@@ -18,22 +18,14 @@ pub(crate) trait ResultRow {
 }
 
 pub(crate) fn decode_rows<T: DeserializeOwned>(
-    rows: impl Iterator<Item = impl ResultRow>,
-    preference: Preference,
+    rows: impl Iterator<Item = impl ResultRow>
 ) -> Result<Vec<T>, Error> {
     let mut choices = Vec::new();
     let decoded = rows.enumerate().map(|(index, row)| {
-        decode_row(&row, preference, &mut choices)
+        decode_row(&row, &mut choices)
             .map_err(|error| Error::Refused(format!("cannot decode row {} of the result: {error}", index + 1)))
     });
     decoded.collect()
-}
-
-/// The form in which a JSON object or array is offered first.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Preference {
-    Text,
-    Json,
 }
 
 #[derive(Clone, Copy)]
@@ -49,14 +41,13 @@ enum Form {
 }
 
 impl Form {
-    fn all(value: &Datum<'_>, preference: Preference) -> &'static [Self] {
+    fn all(value: &Datum<'_>) -> &'static [Self] {
         const TIMES: &[Form] = &[Form::Plain, Form::Instant, Form::LocalTime, Form::Date];
         let is_json = |text: &str| serde_json::from_str::<IgnoredAny>(text).is_ok();
         match value {
             Datum::Plain(ValueRef::Timestamp(_)) | Datum::Timestamp { .. } => TIMES,
             Datum::Plain(ValueRef::Text(text)) => match text.as_bytes().first() {
-                Some(b'[' | b'{') if preference == Preference::Json => &[Self::Json, Self::Plain],
-                Some(b'[' | b'{') => &[Self::Plain, Self::Json],
+                Some(b'[' | b'{') => &[Self::Json, Self::Plain],
                 // A number or a boolean in a TEXT column.
                 Some(b'-' | b'0'..=b'9' | b't' | b'f') if is_json(text) => &[Self::Plain, Self::Json],
                 _ => &[Self::Plain],
@@ -86,13 +77,12 @@ impl Form {
 /// `choices` has the form with which each column starts. It is the one that last succeeded, so most rows need one attempt.
 fn decode_row<T: DeserializeOwned>(
     row: &dyn ResultRow,
-    preference: Preference,
     choices: &mut Vec<usize>,
 ) -> Result<T, DecodeError> {
     choices.resize(row.width(), 0);
     let mut failures = Vec::new();
     loop {
-        let mut columns = Columns { row, preference, choices, position: 0, failed: None };
+        let mut columns = Columns { row, choices, position: 0, failed: None };
         let error = match T::deserialize(MapAccessDeserializer::new(&mut columns)) {
             Ok(decoded) => return Ok(decoded),
             Err(error) => error,
@@ -115,7 +105,6 @@ struct Failure {
 /// A row as a map from column names to values.
 struct Columns<'a> {
     row: &'a dyn ResultRow,
-    preference: Preference,
     choices: &'a [usize],
     position: usize,
     failed: Option<Failure>,
@@ -135,7 +124,7 @@ impl<'de> MapAccess<'de> for Columns<'_> {
         let (row, position) = (self.row, self.position);
         self.position += 1;
         let value = &row.datum(position);
-        let forms = Form::all(value, self.preference);
+        let forms = Form::all(value);
         forms[self.choices[position] % forms.len()].offer(value, seed).map_err(|error| {
             self.failed = Some(Failure { position, form_count: forms.len() });
             DecodeError::custom(format_args!("column {:?}: {error}", row.name(position)))

@@ -7,7 +7,7 @@ use unum_proto::model::ValueRef;
 use super::{Found, QueryResult, Row, timestamp_nanos};
 use crate::Error;
 use crate::mapping::cell::Datum;
-use crate::mapping::decode::{Preference, ResultRow, decode_rows};
+use crate::mapping::decode::{ResultRow, decode_rows};
 
 impl QueryResult {
     /// Decodes each row into a `T`, whose fields take the columns of the same names. Other columns are ignored.
@@ -15,23 +15,15 @@ impl QueryResult {
     /// A field can have any type that a `Node` publishes. A number fits any numeric type that can hold it, and any
     /// value fits a `String`. Use an `Option` for a column that can be NULL or absent.
     ///
-    /// A field that accepts both text and nested values, such as a `serde_json::Value`, gets JSON as text. To parse it,
-    /// use [`QueryResult::decode_nested`].
+    /// A field that accepts both text and nested values, such as a `serde_json::Value`, gets a JSON object or
+    /// array parsed. A `String` keeps the text.
     ///
     /// # Errors
     /// [`Error::Refused`], with the row and the column, if a column is missing or its value does not fit the field.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<Vec<T>, Error> {
-        decode_rows(self.rows(), Preference::Text)
+        decode_rows(self.rows())
     }
 
-    /// Like [`QueryResult::decode`], but parses a JSON object or array for every field that accepts one. This suits
-    /// `serde_json::Value`, untagged enums, and nested values under `#[serde(flatten)]`.
-    ///
-    /// # Errors
-    /// Those of [`QueryResult::decode`].
-    pub fn decode_nested<T: DeserializeOwned>(&self) -> Result<Vec<T>, Error> {
-        decode_rows(self.rows(), Preference::Json)
-    }
 }
 
 impl ResultRow for Row<'_> {

@@ -279,7 +279,7 @@ impl Connection {
                 "--certs is the CA's directory, whose keys must stay private; use {or_profile}{INSTEAD_OF_CA}"
             ));
         }
-        let read = if self.user.is_some() { Certificates::believed } else { Certificates::read };
+        let read = if self.user.is_some() { Certificates::read_ca } else { Certificates::read };
         Ok(self.certs.as_deref().map(read).transpose()?)
     }
 

@@ -133,7 +133,7 @@ impl Loaded {
         let all = held.into_iter().chain(issuers.iter().map(|issuer| (issuer.from, issuer.until)));
         let holds = all.min_by_key(|(_, until)| *until);
         let authority = own.as_ref().map(|own| own.authority);
-        let verifier = ServerVerifier { naming, authority, believed: TrustStore::Roots(replicas), provider };
+        let verifier = ServerVerifier { naming, authority, trusted: TrustStore::Roots(replicas), provider };
         let defect = match *verifier.naming {
             IdentityMap::Own => None,
             IdentityMap::Rules(..) => defects::of_chain(&path, &chain, servers.is_some().then_some(&verifier)),

@@ -95,7 +95,7 @@ impl Certificates {
     ///
     /// # Errors
     /// See [`Certificates::read`].
-    pub fn believed(dir: &Path) -> Result<Self, Invalid> {
+    pub fn read_ca(dir: &Path) -> Result<Self, Invalid> {
         Self::read_as(dir, false)
     }
 
@@ -144,8 +144,8 @@ impl Certificates {
     /// # Errors
     /// If the program has no TLS provider, or the TLS configuration cannot be built, which indicates a bug.
     pub fn of_newcomer(authority: [u8; 32]) -> Result<Self, Invalid> {
-        let (naming, believed) = (Arc::new(IdentityMap::Own), TrustStore::Fingerprint(authority));
-        let verifier = Arc::new(ServerVerifier { naming, authority: None, believed, provider: crypto::select()? });
+        let (naming, trusted) = (Arc::new(IdentityMap::Own), TrustStore::Fingerprint(authority));
+        let verifier = Arc::new(ServerVerifier { naming, authority: None, trusted, provider: crypto::select()? });
         let wrong = |e: Error| Invalid::new(e.to_string(), "this is a bug");
         let client = client_config(&verifier, None).map_err(wrong)?;
         let held = Loaded {

@@ -130,7 +130,7 @@ pub(super) struct ServerVerifier {
     /// The expected CA ID. `None` for a client without a certificate, which identifies the cluster by the CA's key
     /// alone.
     pub(super) authority: Option<AuthorityId>,
-    pub(super) believed: TrustStore,
+    pub(super) trusted: TrustStore,
     pub(super) provider: Arc<CryptoProvider>,
 }
 
@@ -149,7 +149,7 @@ impl ServerCertVerifier for ServerVerifier {
         }
         let certificate = ParsedCertificate::try_from(end_entity)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
-        let roots = self.believed.roots(intermediates)?;
+        let roots = self.trusted.roots(intermediates)?;
         verify_server_cert_signed_by_trust_anchor(&certificate, &roots, intermediates, now, algorithms)?;
         Ok(ServerCertVerified::assertion())
     }
