@@ -18,30 +18,8 @@ use crate::output::{Destination, Field, RowWriter, Syntax};
 
 /// How a result is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
-pub enum Format {
-    /// Aligned columns.
-    #[default]
-    Table,
-    /// One line per column.
-    Vertical,
-    /// Comma-separated, with a header.
-    Csv,
-    /// CSV with spreadsheet formulas escaped.
-    CsvSafe,
-    /// Tab-separated, with a header.
-    Tsv,
-    /// A JSON array of objects.
-    Json,
-    /// One JSON object per line.
-    Ndjson,
-    /// A Markdown table.
-    Markdown,
-}
-
-/// Every output format. [`Format`] was released as an exhaustive enum, so new formats are added only here.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 #[non_exhaustive]
-pub enum OutputFormat {
+pub enum Format {
     /// Aligned columns.
     #[default]
     Table,
@@ -63,21 +41,6 @@ pub enum OutputFormat {
     Markdown,
 }
 
-impl From<Format> for OutputFormat {
-    fn from(format: Format) -> Self {
-        match format {
-            Format::Table => Self::Table,
-            Format::Vertical => Self::Vertical,
-            Format::Csv => Self::Csv,
-            Format::CsvSafe => Self::CsvSafe,
-            Format::Tsv => Self::Tsv,
-            Format::Json => Self::Json,
-            Format::Ndjson => Self::Ndjson,
-            Format::Markdown => Self::Markdown,
-        }
-    }
-}
-
 /// NULL in the human-readable formats.
 const NULL: &str = "NULL";
 
@@ -85,18 +48,18 @@ const NULL: &str = "NULL";
 pub(crate) fn write(
     result: &QueryResult,
     took: Option<Duration>,
-    format: OutputFormat,
+    format: Format,
     out: &mut dyn Write,
 ) -> Result<(), ArrowError> {
     // USE, SET and KILL have no rows to show.
     if result.schema.fields().is_empty() {
-        if matches!(format, OutputFormat::Table | OutputFormat::Vertical) {
+        if matches!(format, Format::Table | Format::Vertical) {
             writeln!(out, "ok{}", footer(result, took))?;
         }
         return Ok(out.flush()?);
     }
     write_rows(result, format, true, out)?;
-    if matches!(format, OutputFormat::Table | OutputFormat::Vertical) {
+    if matches!(format, Format::Table | Format::Vertical) {
         writeln!(out, "{}{}", row_count(result.row_count() as u64), footer(result, took))?;
     }
     Ok(out.flush()?)
@@ -105,20 +68,20 @@ pub(crate) fn write(
 /// Writes rows without a footer. CSV and TSV omit their header line unless `is_first` is set.
 pub(crate) fn write_rows(
     result: &QueryResult,
-    format: OutputFormat,
+    format: Format,
     is_first: bool,
     out: &mut dyn Write,
 ) -> Result<(), ArrowError> {
     match format {
-        OutputFormat::Table => writeln!(out, "{}", aligned(result, presets::UTF8_FULL_CONDENSED, shown_there)?)?,
-        OutputFormat::Vertical => vertical(result, out)?,
-        OutputFormat::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
-        OutputFormat::Csv
-        | OutputFormat::CsvSafe
-        | OutputFormat::Tsv
-        | OutputFormat::TsvRaw
-        | OutputFormat::Json
-        | OutputFormat::Ndjson => {
+        Format::Table => writeln!(out, "{}", aligned(result, presets::UTF8_FULL_CONDENSED, shown_there)?)?,
+        Format::Vertical => vertical(result, out)?,
+        Format::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
+        Format::Csv
+        | Format::CsvSafe
+        | Format::Tsv
+        | Format::TsvRaw
+        | Format::Json
+        | Format::Ndjson => {
             out.write_all(&machine_readable(result, format, is_first))?;
         }
     }
@@ -226,12 +189,12 @@ fn vertical(result: &QueryResult, out: &mut dyn Write) -> Result<(), ArrowError>
     Ok(())
 }
 
-fn machine_readable(result: &QueryResult, format: OutputFormat, has_header: bool) -> Vec<u8> {
+fn machine_readable(result: &QueryResult, format: Format, has_header: bool) -> Vec<u8> {
     let syntax = match format {
-        OutputFormat::Csv => Syntax::Csv,
-        OutputFormat::CsvSafe => Syntax::CsvSafe,
-        OutputFormat::Tsv => Syntax::Tsv,
-        OutputFormat::TsvRaw => Syntax::TsvRaw,
+        Format::Csv => Syntax::Csv,
+        Format::CsvSafe => Syntax::CsvSafe,
+        Format::Tsv => Syntax::Tsv,
+        Format::TsvRaw => Syntax::TsvRaw,
         _ => Syntax::Json,
     };
     let names: Vec<&str> = result.schema.fields().iter().map(|field| field.name().as_str()).collect();
@@ -240,12 +203,12 @@ fn machine_readable(result: &QueryResult, format: OutputFormat, has_header: bool
     if !has_header {
         out.clear();
     }
-    if format == OutputFormat::Json {
+    if format == Format::Json {
         out.push(b'[');
     }
     let rows = result.batches().iter().flat_map(|batch| (0..batch.num_rows()).map(move |row| (batch, row)));
     for (number, (batch, row)) in rows.enumerate() {
-        if format == OutputFormat::Json && number > 0 {
+        if format == Format::Json && number > 0 {
             out.push(b',');
         }
         for (position, column) in batch.columns().iter().enumerate() {
@@ -262,11 +225,11 @@ fn machine_readable(result: &QueryResult, format: OutputFormat, has_header: bool
             writer.field(&mut out, position, field);
         }
         writer.end_row(&mut out);
-        if format == OutputFormat::Ndjson {
+        if format == Format::Ndjson {
             out.push(b'\n');
         }
     }
-    if format == OutputFormat::Json {
+    if format == Format::Json {
         out.extend_from_slice(b"]\n");
     }
     out
@@ -307,7 +270,7 @@ mod tests {
 
     #[test]
     fn every_format_shows_the_same_rows() {
-        use OutputFormat::{Csv, Json, Markdown, Ndjson, Table, Tsv, Vertical};
+        use Format::{Csv, Json, Markdown, Ndjson, Table, Tsv, Vertical};
         let show = |format| {
             let mut out = Vec::new();
             write(&result(), Some(Duration::from_micros(2100)), format, &mut out).unwrap();
@@ -342,7 +305,7 @@ mod tests {
             let column: ArrayRef = Arc::new(StringArray::from(vec![Some(text.as_str()), None]));
             let batch = RecordBatch::try_from_iter(vec![(&text, column); width]).unwrap();
             let mut out = Vec::new();
-            write(&result_of(batch), None, OutputFormat::TsvRaw, &mut out).unwrap();
+            write(&result_of(batch), None, Format::TsvRaw, &mut out).unwrap();
             let line = |field: &str| vec![field; width].join("\t") + "\n";
             let expected = line(&escaped_by_99fde63(&text)).repeat(2) + &line("NULL");
             assert_eq!(String::from_utf8(out).unwrap(), expected, "{text:?}");
@@ -354,7 +317,7 @@ mod tests {
         let column: ArrayRef = Arc::new(BinaryArray::from(vec![&b""[..], &b"\0\xff"[..]]));
         let mut out = Vec::new();
         let result = result_of(RecordBatch::try_from_iter([("b", column)]).unwrap());
-        write(&result, None, OutputFormat::TsvRaw, &mut out).unwrap();
+        write(&result, None, Format::TsvRaw, &mut out).unwrap();
         assert_eq!(out, b"b\n\n00ff\n");
     }
 }

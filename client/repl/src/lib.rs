@@ -33,8 +33,8 @@ use std::io::Write;
 use std::path::Path;
 use std::time::Instant;
 
-pub use format::{Format, OutputFormat};
-pub use prompt::{run_interactive, run_interactive_as};
+pub use format::Format;
+pub use prompt::run_interactive;
 use unum_host::terminal;
 use unum_sdk::{Client, Error};
 
@@ -106,21 +106,7 @@ pub async fn run_script(
     script: Script<'_>,
     out: &mut (dyn Write + Send),
 ) -> Result<Verdict, Error> {
-    run_script_as(client, text, script, script.format.into(), out).await
-}
-
-/// [`run_script`] with any output format, which replaces [`Script::format`].
-///
-/// # Errors
-/// As for [`run_script`].
-pub async fn run_script_as(
-    client: &Client,
-    text: &str,
-    script: Script<'_>,
-    format: OutputFormat,
-    out: &mut (dyn Write + Send),
-) -> Result<Verdict, Error> {
-    let mut runner = Runner::of_script(client, format, out);
+    let mut runner = Runner::of_script(client, script.format, out);
     if let Some(path) = script.output {
         runner.write_to(&path.to_string_lossy())?;
     }
@@ -159,7 +145,7 @@ pub async fn run_script_as(
 pub async fn show(client: &Client, sql: &str, out: &mut dyn Write) -> Result<(), Error> {
     let started = Instant::now();
     let result = client.query(sql).await?;
-    format::write(&result, Some(started.elapsed()), OutputFormat::Table, out)
+    format::write(&result, Some(started.elapsed()), Format::Table, out)
         .map_err(|e| Error::Refused(format!("the result cannot be written: {e}")))
 }
 

@@ -6,14 +6,14 @@ use clap::ValueEnum;
 use unum_proto::model::Value;
 use unum_sdk::Error;
 
-use crate::OutputFormat;
+use crate::Format;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Meta {
     /// A shorthand for this SQL statement.
     Sql(String),
     /// Sets the output format.
-    Show(OutputFormat),
+    Show(Format),
     /// Turns expanded display (one line per column) on or off. `None` toggles it.
     Expanded(Option<bool>),
     /// Turns timing on or off. `None` toggles it.
@@ -190,10 +190,10 @@ fn identifier<'a>(command: &str, argument: &'a str) -> Result<&'a str, Error> {
     }
 }
 
-fn format(name: &str) -> Result<OutputFormat, Error> {
-    OutputFormat::from_str(name, true).map_err(|_| {
+fn format(name: &str) -> Result<Format, Error> {
+    Format::from_str(name, true).map_err(|_| {
         let names: Vec<_> =
-            OutputFormat::value_variants().iter().filter_map(|format| format.to_possible_value()).collect();
+            Format::value_variants().iter().filter_map(|format| format.to_possible_value()).collect();
         let names: Vec<_> = names.iter().map(|value| value.get_name()).collect();
         Error::Refused(format!("unknown format {name:?}; use {}", names.join(", ")))
     })
@@ -322,8 +322,8 @@ mod tests {
             ("\\x off", Ok(Meta::Expanded(Some(false)))),
             ("\\cd reports", Err("unknown command \\cd; use a path")),
             ("\\echo done", Err("unknown command \\echo; use SELECT 'text'")),
-            (".mode csv", Ok(Meta::Show(OutputFormat::Csv))),
-            ("\\format tsv-raw", Ok(Meta::Show(OutputFormat::TsvRaw))),
+            (".mode csv", Ok(Meta::Show(Format::Csv))),
+            ("\\format tsv-raw", Ok(Meta::Show(Format::TsvRaw))),
             (".timer off", Ok(Meta::Timing(Some(false)))),
             ("\\watch", Ok(Meta::Watch(Duration::from_secs(2)))),
             ("\\watch 0.5", Ok(Meta::Watch(Duration::from_millis(500)))),

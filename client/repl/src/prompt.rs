@@ -18,7 +18,7 @@ use crate::highlighter::SqlHighlighter;
 use crate::history::FilteredHistory;
 use crate::names::LiveNames;
 use crate::runner::{Flow, Runner};
-use crate::{Format, OutputFormat, report, split};
+use crate::{Format, report, split};
 
 const MENU: &str = "completion";
 
@@ -28,14 +28,6 @@ const MENU: &str = "completion";
 /// # Errors
 /// Fails if the terminal cannot be read or written.
 pub async fn run_interactive(client: &Client, format: Format, rc: bool) -> Result<(), Error> {
-    run_interactive_as(client, format.into(), rc).await
-}
-
-/// [`run_interactive`] with any output format.
-///
-/// # Errors
-/// As for [`run_interactive`].
-pub async fn run_interactive_as(client: &Client, format: OutputFormat, rc: bool) -> Result<(), Error> {
     let mut out = std::io::stdout();
     let greeting = writeln!(out, "unum: many nodes, one SQL table. \\? for help, \\q to quit.");
     greeting.map_err(|e| Error::Refused(format!("cannot write to the terminal: {e}")))?;

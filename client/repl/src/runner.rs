@@ -13,7 +13,7 @@ use unum_sdk::{Client, Error};
 
 use crate::meta::Meta;
 use crate::split::Part;
-use crate::{OutputFormat, caret, editor, format, help, meta, pager, rollout, split, watch};
+use crate::{Format, caret, editor, format, help, meta, pager, rollout, split, watch};
 
 /// Maximum nesting depth of included scripts.
 const READS_NESTED_MAX: usize = 16;
@@ -29,7 +29,7 @@ pub(crate) enum Flow {
 pub(crate) struct Runner<'a> {
     client: &'a Client,
     out: &'a mut (dyn Write + Send),
-    format: OutputFormat,
+    format: Format,
     expanded: bool,
     timing: bool,
     /// Where results go instead of `out`.
@@ -53,7 +53,7 @@ struct Statement {
 
 impl<'a> Runner<'a> {
     /// A non-interactive runner.
-    pub(crate) fn of_script(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
+    pub(crate) fn of_script(client: &'a Client, format: Format, out: &'a mut (dyn Write + Send)) -> Self {
         Self {
             client,
             out,
@@ -70,7 +70,7 @@ impl<'a> Runner<'a> {
     }
 
     /// An interactive runner, with a pager.
-    pub(crate) fn of_prompt(client: &'a Client, format: OutputFormat, out: &'a mut (dyn Write + Send)) -> Self {
+    pub(crate) fn of_prompt(client: &'a Client, format: Format, out: &'a mut (dyn Write + Send)) -> Self {
         Self { interactive: true, pager: pager::Pager::from_environment(), ..Self::of_script(client, format, out) }
     }
 
@@ -99,7 +99,7 @@ impl<'a> Runner<'a> {
     }
 
     async fn statement(&mut self, statement: &Statement, vertical: bool, paged: bool) -> Result<(), Error> {
-        let format = if vertical || self.expanded { OutputFormat::Vertical } else { self.format };
+        let format = if vertical || self.expanded { Format::Vertical } else { self.format };
         if let Some(watched) = watch::parse(&statement.sql)? {
             return self.print_changes(watched, &statement.values, format).await;
         }
@@ -135,7 +135,7 @@ impl<'a> Runner<'a> {
         &mut self,
         watched: watch::Statement<'_>,
         values: &[Value],
-        format: OutputFormat,
+        format: Format,
     ) -> Result<(), Error> {
         let changes = match watched.interval {
             Some(interval) => self.client.watch_with(watched.select, values.iter().cloned(), interval).await,

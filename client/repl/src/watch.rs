@@ -10,7 +10,7 @@ use arrow::error::ArrowError;
 use unum_proto::model::{ResultFooter, ResultHeader};
 use unum_sdk::{Error, QueryResult, Watch, WatchBatch};
 
-use crate::{OutputFormat, format};
+use crate::{Format, format};
 
 /// The names of the columns prepended to a `WATCH` result. They are prefixed because pushed tables already have a
 /// `revision` column.
@@ -78,13 +78,13 @@ fn skip_comments(mut text: &str) -> &str {
 /// Formats the batches of one watch.
 #[derive(Debug)]
 pub(crate) struct Printer {
-    format: OutputFormat,
+    format: Format,
     /// The node counts and warnings of the previous batch.
     previous: Option<(u32, u32, Vec<String>)>,
 }
 
 impl Printer {
-    pub(crate) fn new(format: OutputFormat) -> Self {
+    pub(crate) fn new(format: Format) -> Self {
         Self { format, previous: None }
     }
 
@@ -96,10 +96,10 @@ impl Printer {
         let new_warnings = warnings.iter().filter(is_new).cloned().collect();
 
         let (is_first, mut out) = (previous.is_none(), Vec::new());
-        let has_footer = matches!(self.format, OutputFormat::Table | OutputFormat::Vertical);
+        let has_footer = matches!(self.format, Format::Table | Format::Vertical);
         if is_first || !batch.counts.is_empty() {
             format::write_rows(&with_counts(batch, !has_footer)?, self.format, is_first, &mut out)?;
-            if self.format == OutputFormat::Markdown {
+            if self.format == Format::Markdown {
                 // Adjacent tables would be rendered as one.
                 writeln!(out)?;
             }

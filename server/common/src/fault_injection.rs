@@ -46,6 +46,8 @@ pub enum Bug {
     WrongBase,
     /// A rollout starts its third stage together with the second.
     SkipStage,
+    /// A live query ignores some changes.
+    SkipRun,
 }
 
 /// The environment variable that selects the bug.
@@ -54,7 +56,7 @@ pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
 #[cfg(any(debug_assertions, feature = "planted-bugs"))]
 impl Bug {
-    const ALL: [(&'static str, Self); 20] = [
+    const ALL: [(&'static str, Self); 21] = [
         ("skip-barrier", Self::SkipBarrier),
         ("reuse-round", Self::ReuseRound),
         ("trust-own-lead", Self::TrustOwnLead),
@@ -75,6 +77,7 @@ impl Bug {
         ("ungated-command", Self::UngatedCommand),
         ("wrong-base", Self::WrongBase),
         ("skip-stage", Self::SkipStage),
+        ("skip-run", Self::SkipRun),
     ];
 }
 
@@ -83,7 +86,7 @@ impl Bug {
 pub fn planted(bug: Bug) -> bool {
     static PLANTED: std::sync::OnceLock<Option<Bug>> = std::sync::OnceLock::new();
     let planted = PLANTED.get_or_init(|| {
-        let name = std::env::var(VARIABLE).ok().filter(|name| name != SKIP_RUN)?;
+        let name = std::env::var(VARIABLE).ok()?;
         let known = Bug::ALL.iter().find(|(known, _)| *known == name);
         Some(known.unwrap_or_else(|| panic!("invalid {VARIABLE} value {name:?}; expected one of {:?}", Bug::ALL)).1)
     });
@@ -94,18 +97,6 @@ pub fn planted(bug: Bug) -> bool {
 #[cfg(not(any(debug_assertions, feature = "planted-bugs")))]
 pub const fn planted(_: Bug) -> bool {
     false
-}
-
-/// The bug that a live query ignores some changes. It is not a [`Bug`], because that enum is released.
-#[doc(hidden)]
-pub const SKIP_RUN: &str = "skip-run";
-
-/// Like [`planted`], for a bug that has only a name.
-#[doc(hidden)]
-pub fn planted_by_name(bug: &str) -> bool {
-    static NAME: std::sync::OnceLock<Option<String>> = std::sync::OnceLock::new();
-    cfg!(any(debug_assertions, feature = "planted-bugs"))
-        && NAME.get_or_init(|| std::env::var("UNUM_PLANTED_BUG").ok()).as_deref() == Some(bug)
 }
 
 /// Panics if `UNUM_PLANTED_PANIC` is set to `place`, in builds that contain the planted bugs.

@@ -227,9 +227,6 @@ impl Engine {
                 (Kind::CreateView(view_changes::create(&self.planner, new, view, memory).await?), Vec::new())
             }
             ViewChange::Drop(drop) => (Kind::DropViews(drop.clone()), view_changes::check_drop(drop, &view)?),
-            ViewChange::Collector(_) | ViewChange::TableOptions(_) => {
-                return Err(Error::Invalid("the statement requires a cluster".into()));
-            }
         })
     }
 

@@ -103,6 +103,8 @@ impl Prepared {
                 | Command::KillSession(_)
                 | Command::RecordEvent { .. }
                 | Command::View(_)
+| Command::Collector(_)
+| Command::TableOptions(_)
                 | Command::History(_)
                 | Command::Rule(_)
                 | Command::BeginSnapshot(_)

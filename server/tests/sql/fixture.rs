@@ -144,7 +144,7 @@ impl Fixture {
         let change_key = at.to_string();
         let change = match prepared.action {
             Action::Command(SqlCommand::Change { change, .. }) => Command::Change { at_us: 0, change_key, change },
-            Action::Command(SqlCommand::View(unum_sql::ViewChange::TableOptions(options))) => {
+            Action::Command(SqlCommand::TableOptions(options)) => {
                 Command::StoredChange { at_us: 0, change_key, change: options.change }
             }
             _ => panic!("{sql} is not a catalog change"),

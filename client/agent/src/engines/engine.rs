@@ -7,9 +7,10 @@ use tokio_util::sync::CancellationToken;
 use unum_host::Program;
 use unum_proto::wire::Collector;
 
+use crate::source::Account;
 use super::Database;
-use crate::readers::collector::{Account, Answer, Failure};
-use crate::readers::context::{Context, Options};
+use crate::readers::collector::{Answer, Failure};
+use crate::readers::context::Context;
 use crate::readers::kill::Sessions;
 use crate::readers::logs::Logging;
 use crate::source::grants::Accounts;
@@ -20,11 +21,12 @@ const PROBE_TIMEOUT_MS: u64 = 5_000;
 /// A kind of source. No method connects, unless it is async.
 #[async_trait]
 pub(crate) trait Engine: fmt::Debug + Send + Sync {
-    /// The value of `kind` in `agent.toml`.
-    fn name(&self) -> &'static str;
-
-    /// The value of [`SourceSpec::kind`]. That enum is released, so a newer engine borrows an older one's variant.
     fn kind(&self) -> Kind;
+
+    /// The value of `kind` in `agent.toml`.
+    fn name(&self) -> &'static str {
+        self.kind().name()
+    }
 
     /// The tables that the source can publish.
     fn tables(&self) -> &'static [&'static str] {
@@ -46,7 +48,7 @@ pub(crate) trait Engine: fmt::Debug + Send + Sync {
     }
 
     /// Manages accounts through the login in `spec`.
-    fn accounts(&self, _spec: &SourceSpec, _options: &Options, _: &Program) -> Result<Box<dyn Accounts>, String> {
+    fn accounts(&self, _spec: &SourceSpec, _: &Program) -> Result<Box<dyn Accounts>, String> {
         Err(format!("a {} source has no accounts", self.name()))
     }
 

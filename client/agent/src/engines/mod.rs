@@ -28,10 +28,10 @@ pub(crate) use self::mysql::tidb::{MEMBERS_MAX, Member, members};
 pub use self::postgres::login::password_file::{check_password_file, password_file_examples};
 pub use self::pprof::check::{check_heap_profile, heap_profile_examples};
 pub(crate) use self::tidb::labels as tidb_labels;
-use crate::readers::context::{Context, Options};
+use crate::readers::context::Context;
 use crate::source::{Kind, Source, SourceSpec};
 
-/// All engines, in the order in which messages list them. One that borrows a [`Kind`] follows its owner.
+/// All engines, in the order in which messages list them.
 pub(crate) static ALL: &[&dyn Engine] = &[
     &mysql::MysqlEngine,
     &postgres::PostgresEngine,
@@ -45,23 +45,27 @@ pub(crate) static ALL: &[&dyn Engine] = &[
     &pprof::PprofEngine,
 ];
 
-pub(crate) fn named(name: &str) -> Option<&'static dyn Engine> {
-    ALL.iter().copied().find(|engine| engine.name() == name)
-}
-
-/// The engine that owns a kind.
 pub(crate) fn of(kind: Kind) -> &'static dyn Engine {
     ALL.iter().copied().find(|engine| engine.kind() == kind).expect("each kind has an engine")
+}
+
+impl SourceSpec {
+    pub(crate) fn engine(&self) -> &'static dyn Engine {
+        of(self.kind)
+    }
 }
 
 pub(crate) fn databases() -> impl Iterator<Item = &'static dyn Database> {
     ALL.iter().filter_map(|engine| engine.database())
 }
 
-/// Creates the source for `spec` with default options, without connecting.
-pub(crate) fn open(spec: &SourceSpec, program: &Program) -> Result<Box<dyn Source>, String> {
+/// Creates the source for `spec`, without connecting.
+///
+/// # Errors
+/// Fails if `spec` is invalid.
+pub fn open(spec: &SourceSpec, program: &Program) -> Result<Box<dyn Source>, String> {
     let engine = of(spec.kind);
-    engine.open(spec, program, Context::new(spec, Options::default(), engine.logging()))
+    engine.open(spec, program, Context::new(spec, None, engine.logging()))
 }
 
 #[cfg(test)]
@@ -69,10 +73,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_engine_has_its_own_name_and_each_kind_belongs_to_its_namesake() {
+    fn each_engine_has_its_own_kind() {
         for engine in ALL {
-            assert_eq!(format!("{:?}", named(engine.name()).unwrap()), format!("{engine:?}"));
-            assert_eq!(of(engine.kind()).name(), engine.kind().to_string());
+            assert_eq!(format!("{:?}", of(engine.kind())), format!("{engine:?}"));
         }
     }
 

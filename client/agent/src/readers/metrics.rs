@@ -4,6 +4,7 @@ use unum_host::process::ProcessFacts;
 use unum_proto::model::{DiagnosticCode, TableSnapshot, Value};
 use unum_proto::schemas;
 
+use crate::source::wildcard::matches;
 use super::http::Answer;
 use super::rows::Rows;
 use crate::parsers::{Format, Reading as TextReading};
@@ -42,17 +43,6 @@ impl Filter {
     fn takes(&self, name: &str) -> bool {
         let is_any = |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, name));
         self.allow.as_deref().is_none_or(is_any) && !is_any(&self.deny)
-    }
-}
-
-/// Whether a name matches a pattern with `*` as a wildcard.
-pub(crate) fn matches(pattern: &str, name: &str) -> bool {
-    match pattern.split_once('*') {
-        None => pattern == name,
-        Some((before, after)) => name.strip_prefix(before).is_some_and(|rest| {
-            after.is_empty()
-                || (0..=rest.len()).filter(|at| rest.is_char_boundary(*at)).any(|at| matches(after, &rest[at..]))
-        }),
     }
 }
 

@@ -38,7 +38,7 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             && let Err(why) = membership.refresh(&declared.sources[0].spec).await
         {
             failing += 1;
-            let why = remedies::for_source(declared.sources[0].engine, &declared.sources[0].spec, why);
+            let why = remedies::for_source(declared.sources[0].engine(), &declared.sources[0], why);
             print(&format!("{}/{} discovery: FAILS: {why}", declared.node_type, declared.id))?;
         }
         for node in membership.nodes(declared) {
@@ -62,7 +62,7 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
             Ok(reading) => {
                 print(&format!("{title}: {}", reading.version.as_deref().unwrap_or("ok")))?;
                 show(&source.node, &reading, print)?;
-                if let Some(account) = &source.context.options().collector {
+                if let Some(account) = &source.spec.collector {
                     let failure = source.engine.probe_collectors(&source.spec, account).await.err();
                     failing += i32::from(failure.is_some());
                     let outcome = failure.map_or("ok".into(), |why| format!("FAILS: {}", why.message));
@@ -71,14 +71,14 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
                 if let Some(warning) = source.engine.database().and_then(|database| database.warning(&reading)) {
                     tracing::warn!("{title}: {warning}");
                 }
-                incomplete.extend((source.allow_kill || !reading.missing.is_empty()).then_some(source));
+                incomplete.extend((source.spec.allow_kill || !reading.missing.is_empty()).then_some(source));
                 for missing in source.context.unavailable_data() {
                     print(&format!("  unavailable {missing}"))?;
                 }
                 for warning in warnings::of_reading(source.engine, &source.spec, &reading) {
                     print(&format!("  warning: {warning}"))?;
                 }
-                for pattern in source.mask_settings.unmatched(&reading) {
+                for pattern in source.spec.mask_settings.unmatched(&reading) {
                     print(&format!("  warning: {pattern:?} in mask_settings matches no setting"))?;
                 }
             }
@@ -95,9 +95,9 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
 
 async fn show_script(source: &Numbered, print: Print) -> Result<(), Error> {
     let Some(database) = source.engine.database() else { return Ok(()) };
-    let capabilities = Vec::from_iter(source.allow_kill.then_some(Capability::Kill));
+    let capabilities = Vec::from_iter(source.spec.allow_kill.then_some(Capability::Kill));
     let missing = async {
-        database.accounts(&source.spec, source.context.options(), &source.program)?.missing(&capabilities).await
+        database.accounts(&source.spec, &source.program)?.missing(&capabilities).await
     };
     let script = match within(SCRIPT_TIMEOUT, missing).await {
         Ok(script) => script,

@@ -12,10 +12,9 @@ use tokio_util::task::AbortOnDropHandle;
 use unum_proto::model::config::CLUSTER_NODE_LABEL;
 use unum_proto::model::limits::NODE_NAME_CHARS_MAX;
 
+use crate::source::Scope;
 use super::manifest::NodeSpec;
-use super::source_entry::SourceEntry;
 use crate::engines::{self, MEMBERS_MAX, Member, members, remedies};
-use crate::readers::context::{Options, Scope};
 use crate::source::{SourceError, SourceSpec, Tls};
 
 /// The member list is refreshed once every this many polling intervals.
@@ -78,9 +77,9 @@ impl Membership {
         let plain = NodeSpec { discover: false, status_tls: Tls::default(), ..declared.clone() };
         let mut cluster = plain.clone();
         let source = &mut cluster.sources[0];
-        (source.options.scope, source.allow_kill) = (Some(Scope::Cluster), false);
+        (source.scope, source.allow_kill) = (Some(Scope::Cluster), false);
         if let Some(server) = &self.substitute {
-            source.spec = at_server(&source.spec, server);
+            *source = at_server(source, server);
         }
         self.members
             .iter()
@@ -101,23 +100,17 @@ fn at_server(template: &SourceSpec, server: &Member) -> SourceSpec {
 }
 
 fn member_node(cluster: &NodeSpec, status_tls: &Tls, member: &Member) -> NodeSpec {
-    let mut sql = cluster.sources[0].clone();
-    (sql.spec, sql.options.scope) = (at_server(&sql.spec, member), Some(Scope::Server));
+    let sql = SourceSpec { scope: Some(Scope::Server), ..at_server(&cluster.sources[0], member) };
     let scheme = if *status_tls == Tls::default() { "http" } else { "https" };
-    let spec = SourceSpec {
+    let status = SourceSpec {
         url: Some(format!("{scheme}://{}", member.status_address)),
         tls: status_tls.clone(),
-        interval: sql.spec.period(if member.serves_sql() { TIDB_STATUS_INTERVALS } else { STATUS_INTERVALS }),
-        timeout: sql.spec.timeout,
-        redact: sql.spec.redact,
+        interval: sql.period(if member.serves_sql() { TIDB_STATUS_INTERVALS } else { STATUS_INTERVALS }),
+        timeout: sql.timeout,
+        redact: sql.redact,
+        local: sql.local,
+        mask_settings: sql.mask_settings.clone(),
         ..SourceSpec::new(member.kind)
-    };
-    let status = SourceEntry {
-        engine: engines::of(member.kind),
-        spec,
-        allow_kill: false,
-        options: Options { local: sql.options.local, ..Options::default() },
-        ..sql.clone()
     };
     let labels = [
         (CLUSTER_NODE_LABEL, format!("{}/{}", cluster.node_type, cluster.id)),

@@ -14,11 +14,11 @@ use unum_proto::schemas::current::MEMORY_CONSUMERS;
 use unum_proto::schemas::evidence::{EVENTS, LOG, PLANS};
 use unum_sdk::{Error, NodeKey};
 
+use crate::source::Scope;
 use super::poll::Numbered;
-use super::source_entry::SourceEntry;
 use crate::engines::{Engine, remedies};
 use crate::readers::budget::Budget;
-use crate::readers::context::{Context, Options, Scope};
+use crate::readers::context::{Context};
 use crate::source::{self, Tls};
 
 /// Size limit for the agent's configuration file.
@@ -73,7 +73,7 @@ pub(crate) struct NodeSpec {
     #[serde(default)]
     pub status_tls: Tls,
     #[serde(default, rename = "source")]
-    pub sources: Vec<SourceEntry>,
+    pub sources: Vec<SourceSpec>,
 }
 
 pub(super) fn interval() -> Duration {
@@ -232,47 +232,47 @@ impl NodeSpec {
         let mut filled: BTreeMap<String, String> =
             own.chain(hosts).map(|table| (table.to_owned(), "the agent".to_owned())).collect();
         let mut numbered = Vec::new();
-        for (number, entry) in self.sources.iter().enumerate() {
-            let (engine, spec) = (entry.engine, &entry.spec);
-            let alike = self.sources.iter().filter(|other| other.engine == engine).count();
-            let before = self.sources[..number].iter().filter(|other| other.engine == engine).count();
+        for (number, spec) in self.sources.iter().enumerate() {
+            let engine = spec.engine();
+            let alike = self.sources.iter().filter(|other| other.kind == spec.kind).count();
+            let before = self.sources[..number].iter().filter(|other| other.kind == spec.kind).count();
             let name = if alike > 1 { format!("{}_{}", engine.name(), before + 1) } else { engine.name().to_owned() };
             let to_error = |why: String| format!("source {name} of node {key}: {why}");
             // A default table that a later version added must not make an existing file invalid.
             let yields = |table: &str| {
                 let is_released = table == "config" || schemas::ALL.iter().any(|known| known.name == table);
-                let names_it = |other: &SourceEntry| {
-                    other.spec.table.iter().chain(other.spec.tables.iter().flatten()).any(|name| name == table)
+                let names_it = |other: &SourceSpec| {
+                    other.table.iter().chain(other.tables.iter().flatten()).any(|name| name == table)
                 };
                 let is_shared =
                     [EVENTS.name, LOG.name, MEMORY_CONSUMERS.name].contains(&table) && filled.contains_key(table);
-                let has_profile = |other: &SourceEntry| other.engine.profiles_memory_for(engine);
+                let has_profile = |other: &SourceSpec| other.engine().profiles_memory_for(engine);
                 let is_profiled = table == MEMORY_CONSUMERS.name && self.sources.iter().any(has_profile);
                 let is_taken = is_shared || is_profiled || self.sources.iter().any(names_it);
                 spec.tables.is_none() && is_taken && !is_released && !engine.needs_all_tables()
             };
-            let wanted = entry.tables().map_err(to_error)?.without(yields);
+            let wanted = spec.selected_tables().map_err(to_error)?.without(yields);
             let state_dir = state_dir.map(|dir| dir.join(format!("agent-{}-{}-{name}.source", key.node_type, key.id)));
-            let context = Context::new(spec, Options { state_dir, ..entry.options.clone() }, engine.logging());
-            if context.is_requested(PLANS.name) && !(entry.options.plans && wanted.has(PLANS.name)) {
+            let context = Context::new(spec, state_dir, engine.logging());
+            if context.is_requested(PLANS.name) && !(spec.plans && wanted.has(PLANS.name)) {
                 return Err(to_error(
                     "plans require a mysql or postgres source with both plans = true and the table statement_plans; \
                      set both (omitting tables selects all), or remove both"
                         .into(),
                 ));
             }
-            validate_log(engine, &entry.options).map_err(to_error)?;
-            let wanted = wanted.without(|table| table == PLANS.name && !entry.options.plans);
-            let wanted = wanted.without(|table| is_out_of_scope(entry.options.scope, table));
-            if entry.allow_kill && !entry.has_sessions() {
+            validate_log(engine, spec).map_err(to_error)?;
+            let wanted = wanted.without(|table| table == PLANS.name && !spec.plans);
+            let wanted = wanted.without(|table| is_out_of_scope(spec.scope, table));
+            if spec.allow_kill && !spec.has_sessions() {
                 return Err(to_error(
                     "allow_kill requires a mysql, postgres or redis source that publishes the processlist table; \
                      remove allow_kill, or for such a source, add processlist to tables"
                         .into(),
                 ));
             }
-            let runs_collectors = |entry: &SourceEntry| entry.options.collector.is_some();
-            if runs_collectors(entry)
+            let runs_collectors = |spec: &SourceSpec| spec.collector.is_some();
+            if runs_collectors(spec)
                 && (!engine.reads("collector") || self.sources[..number].iter().any(runs_collectors))
             {
                 return Err(to_error(
@@ -311,9 +311,7 @@ impl NodeSpec {
                 wanted,
                 context,
                 program: program.clone(),
-                budget: Arc::new(Budget::new(entry.options.cost_budget, spec)),
-                allow_kill: entry.allow_kill,
-                mask_settings: entry.mask_settings.clone(),
+                budget: Arc::new(Budget::new(spec.cost_budget, spec)),
             });
         }
         Ok(numbered)
@@ -321,8 +319,8 @@ impl NodeSpec {
 }
 
 /// Checks the options that locate a source's log.
-fn validate_log(engine: &dyn Engine, options: &Options) -> Result<(), String> {
-    let key = match (&options.error_log, options.journal_unit.as_deref()) {
+fn validate_log(engine: &dyn Engine, spec: &SourceSpec) -> Result<(), String> {
+    let key = match (&spec.error_log, spec.journal_unit.as_deref()) {
         (None, None) => return Ok(()),
         (Some(_), Some(_)) => return Err("error_log and journal_unit both name the log; remove one".into()),
         (None, Some("")) => return Err("journal_unit is empty; specify the server's systemd unit, or remove it".into()),
@@ -346,7 +344,7 @@ fn is_out_of_scope(scope: Option<Scope>, table: &str) -> bool {
 
 /// Checks the options for discovery and scopes.
 fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
-    if node.sources.iter().any(|source| source.options.scope.is_some() && !source.engine.reads("scope")) {
+    if node.sources.iter().any(|source| source.scope.is_some() && !source.engine().reads("scope")) {
         return Err("scope applies only to a TiDB source of kind mysql; remove it");
     }
     match node.sources.as_slice() {
@@ -354,10 +352,10 @@ fn validate_discovery(node: &NodeSpec) -> Result<(), &'static str> {
             Err("status_tls requires discover = true; remove it, and for a source's own connection, set its tls")
         }
         _ if !node.discover => Ok(()),
-        [SourceEntry { engine, spec, options, .. }] if engine.reads("scope") => {
-            let has_file = [&spec.slow_log, &spec.config_file, &options.error_log].iter().any(|path| path.is_some());
-            let has_file = has_file || options.journal_unit.is_some();
-            if has_file || options.scope.is_some() || spec.url.as_ref().is_some_and(|url| url.contains("socket=")) {
+        [spec] if spec.engine().reads("scope") => {
+            let has_file = [&spec.slow_log, &spec.config_file, &spec.error_log].iter().any(|path| path.is_some());
+            let has_file = has_file || spec.journal_unit.is_some();
+            if has_file || spec.scope.is_some() || spec.url.as_ref().is_some_and(|url| url.contains("socket=")) {
                 return Err(
                     "with discover, the source is used for every server; remove its file paths, socket and scope",
                 );

@@ -11,7 +11,6 @@ use unum_proto::schemas::evidence::{PLANS, SESSION_ACTIVITY};
 use unum_proto::schemas::workload::SESSION_SAMPLES;
 use unum_sdk::{DiagnosticCode, NodeKey, TableSnapshot};
 
-use super::masked_settings::MaskedSettings;
 use crate::engines::Engine;
 use crate::readers::budget::{self, Budget};
 use crate::readers::context::{Context, Progress};
@@ -93,7 +92,7 @@ pub(super) async fn run(source: &Numbered, wanted: &TableSelection) -> Result<Po
         reading.missing.push(Missing::new(SESSION_ACTIVITY.name, "see session_samples", ""));
         slow.extend(slow.contains(&SESSION_SAMPLES.name).then_some(SESSION_ACTIVITY.name));
     }
-    source.mask_settings.apply(&mut reading);
+    source.spec.mask_settings.apply(&mut reading);
     Ok(Poll { reading, interrupted_at, slow })
 }
 
@@ -132,8 +131,6 @@ pub(crate) struct Numbered {
     pub context: Context,
     pub program: Program,
     pub(super) budget: Arc<Budget>,
-    pub(super) allow_kill: bool,
-    pub(super) mask_settings: MaskedSettings,
 }
 
 impl Numbered {

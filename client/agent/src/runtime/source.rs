@@ -34,7 +34,7 @@ pub(super) type Clusters = tokio::sync::mpsc::Sender<(usize, Option<Cluster>)>;
 /// Reads a source outside its regular polls. A timeout or panic is a failure; the next poll uses a new connection.
 pub(super) async fn read(source: &Numbered, wanted: &TableSelection) -> Result<Reading, String> {
     let mut reading = supervised(source, source.source.read(wanted)).await.map_err(|abort| abort.to_string())??;
-    source.mask_settings.apply(&mut reading);
+    source.spec.mask_settings.apply(&mut reading);
     Ok(reading)
 }
 
@@ -167,9 +167,9 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         state.unavailable = source.context.unavailable_data();
         if state.failures == 0 {
             let gaps: Vec<_> = state.problems.iter().chain(&state.unavailable).collect();
-            let allow_collectors = source.context.options().collector.is_some();
+            let allow_collectors = source.spec.collector.is_some();
             state.capabilities =
-                Some(capabilities::column(source.engine, source.allow_kill, allow_collectors, &source.wanted, &gaps));
+                Some(capabilities::column(source.engine, source.spec.allow_kill, allow_collectors, &source.wanted, &gaps));
         }
         state.costs = source.budget.rows(&source.name);
         shared.set_state(source.number, state.clone()).await;

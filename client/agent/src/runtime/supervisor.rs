@@ -239,7 +239,7 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Refresh
     let ttl = spec.ttl.unwrap_or_else(|| ttl_of(spec.interval));
     described.ttl_ms = ttl.as_millis().try_into().unwrap_or(u32::MAX);
     // This host's data does not describe a remote database.
-    let is_here = spec.host || sources.iter().all(|source| source.context.options().is_local(&source.spec));
+    let is_here = spec.host || sources.iter().all(|source| source.spec.is_local());
     let follows_route = spec.ip.is_none();
     let publisher = publisher(&common.client, described.clone(), Kind::Agent, common.state_dir.as_deref())?;
     let mut node = Node::with(publisher, follows_route, again.clone());

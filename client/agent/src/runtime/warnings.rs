@@ -5,7 +5,6 @@ use unum_proto::model::limits::{TTL_MS_MAX, TTL_MS_MIN};
 
 use super::manifest::NodeSpec;
 use super::push_loop::ttl_of;
-use super::source_entry::SourceEntry;
 use crate::engines::address::malformed_query;
 use crate::engines::{self, Engine};
 use crate::source::{Reading, SourceSpec};
@@ -27,7 +26,8 @@ pub(crate) fn of_node(node: &NodeSpec) -> Vec<String> {
     all.map(|warning| format!("{}/{}: {warning}", node.node_type, node.id)).collect()
 }
 
-fn of_source(SourceEntry { engine, spec, options, .. }: &SourceEntry) -> Vec<String> {
+fn of_source(spec: &SourceSpec) -> Vec<String> {
+    let engine = spec.engine();
     // The keys that only some engines read, and whether each is set.
     let keys = [
         ("url", spec.url.is_some()),
@@ -35,11 +35,11 @@ fn of_source(SourceEntry { engine, spec, options, .. }: &SourceEntry) -> Vec<Str
         ("tls", spec.tls != Default::default()),
         ("config_file", spec.config_file.is_some()),
         ("slow_log", spec.slow_log.is_some()),
-        ("exclude_databases", !options.exclude_databases.is_empty()),
-        ("compatibility", options.compatibility.is_some()),
-        ("search_path", !options.search_path.is_empty()),
-        ("cost_budget", options.cost_budget.is_some()),
-        ("redact_logs", options.redact_logs.is_some()),
+        ("exclude_databases", !spec.exclude_databases.is_empty()),
+        ("compatibility", spec.compatibility.is_some()),
+        ("search_path", !spec.search_path.is_empty()),
+        ("cost_budget", spec.cost_budget.is_some()),
+        ("redact_logs", spec.redact_logs.is_some()),
         ("allow", spec.allow.is_some()),
         ("deny", !spec.deny.is_empty()),
         ("table", spec.table.is_some()),
@@ -48,7 +48,7 @@ fn of_source(SourceEntry { engine, spec, options, .. }: &SourceEntry) -> Vec<Str
         ("format", spec.format.is_some()),
         ("rows", spec.rows.is_some()),
         ("pattern", spec.pattern.is_some()),
-        ("schema", options.schema.is_some()),
+        ("schema", spec.schema.is_some()),
     ];
     let ignored = keys.into_iter().filter(|(key, is_set)| *is_set && !engine.reads(key));
     let ignored = ignored.map(|(key, _)| {
@@ -62,8 +62,8 @@ fn of_source(SourceEntry { engine, spec, options, .. }: &SourceEntry) -> Vec<Str
     let omits_log = omits(&["database_log", "database_errors", "database_events", "statement_plans"]);
     let url = spec.url.as_deref().unwrap_or_default().to_lowercase();
     let others = applicable([
-        (options.error_log.is_some() && omits_log, "error_log is ignored; add database_log to tables"),
-        (options.journal_unit.is_some() && omits_log, "journal_unit is ignored; add database_log to tables"),
+        (spec.error_log.is_some() && omits_log, "error_log is ignored; add database_log to tables"),
+        (spec.journal_unit.is_some() && omits_log, "journal_unit is ignored; add database_log to tables"),
         (spec.slow_log.is_some() && omits(&["slow_query"]), "slow_log is ignored; add slow_query to tables"),
         (
             spec.tls != Default::default() && url.contains("ssl-mode=disabled"),

@@ -21,7 +21,6 @@ use super::collectors;
 use super::service::Service;
 use super::system_login::SystemLogin;
 use super::target::Target;
-use crate::readers::context::Options;
 use crate::readers::system_user::SystemUser;
 use crate::runtime::check::{Print, SCRIPT_TIMEOUT};
 use crate::source::grants::Accounts;
@@ -207,8 +206,7 @@ impl Administrator {
                 Value::Bool(is_created)
             }
             Request::Grant { access, password, exclude_databases, allow_kill } => {
-                let options = Options { exclude_databases, ..Options::default() };
-                let account = self.login_of(user, password.as_deref(), &access, &options)?;
+                let account = self.login_of(user, password.as_deref(), &access, exclude_databases)?;
                 self.grant(account.as_ref(), &access, allow_kill, agent).await?;
                 Value::Null
             }
@@ -294,11 +292,11 @@ impl Administrator {
 
     fn own_login(&self, access: &Access) -> Result<Box<dyn Accounts>, String> {
         let Some(system) = &self.system_login else {
-            return self.login_of(&self.name, self.password.as_deref(), access, &Options::default());
+            return self.login_of(&self.name, self.password.as_deref(), access, Vec::new());
         };
         let url = Some(system.target.url(&self.name, None));
         let spec = SourceSpec { url, timeout: access.timeout, ..self.target.default_spec() };
-        self.target.database.accounts(&spec, &Options::default(), &self.program)
+        self.target.database.accounts(&spec, &self.program)
     }
 
     fn login_of(
@@ -306,13 +304,13 @@ impl Administrator {
         user: &str,
         password: Option<&str>,
         access: &Access,
-        options: &Options,
+        exclude_databases: Vec<String>,
     ) -> Result<Box<dyn Accounts>, String> {
         let ca = self.tls_ca.as_ref().or(access.ca.as_ref()).cloned();
         let tls = Tls { ca, cert: access.cert.clone(), key: access.key.clone() };
-        let spec = SourceSpec { tls, timeout: access.timeout, rows_max: access.rows_max, ..self.target.default_spec() };
+        let spec = SourceSpec { tls, timeout: access.timeout, rows_max: access.rows_max, exclude_databases, ..self.target.default_spec() };
         let spec = login(&self.target, &spec, user, password).ok_or("the account needs a password")?;
-        self.target.database.accounts(&spec, options, &self.program)
+        self.target.database.accounts(&spec, &self.program)
     }
 }
 

@@ -64,17 +64,17 @@ impl Entry {
     fn all_of(node: &NodeSpec) -> impl Iterator<Item = Self> {
         let sources = node.sources.iter().enumerate();
         sources
-            .filter_map(|(number, source)| Some(Self { node: node.clone(), number, engine: source.engine.database()? }))
+            .filter_map(|(number, source)| Some(Self { node: node.clone(), number, engine: source.engine().database()? }))
     }
 
     /// The server and account, and the password if it is in the URL.
     fn target(&self) -> Result<(Target, Option<String>), Error> {
-        Ok(Target::of_entry(self.node.sources[self.number].spec.url.as_deref().unwrap_or_default())?)
+        Ok(Target::of_entry(self.node.sources[self.number].url.as_deref().unwrap_or_default())?)
     }
 
     /// Adds the node and a remedy to a driver's error.
     async fn failure(&self, why: SourceError) -> Error {
-        let why = remedies::after_probing(self.engine, &self.node.sources[self.number].spec, why).await;
+        let why = remedies::after_probing(self.engine, &self.node.sources[self.number], why).await;
         Error::Refused(format!("cannot check {}: {why}", name(&self.node)))
     }
 }
@@ -167,7 +167,7 @@ impl AllowArgs {
     /// The changes that the entry still needs.
     fn changes(&self, database: &Entry) -> Result<Vec<Change>, Error> {
         let source = &database.node.sources[database.number];
-        let (options, tables) = (&source.options, self.tables(database.engine));
+        let tables = self.tables(database.engine);
         let wants = |capability| self.capabilities.contains(&capability);
         if wants(Capability::Plans) && !database.engine.tables().contains(&PLANS.name) {
             let title = database.engine.conventions().title;
@@ -183,19 +183,19 @@ impl AllowArgs {
         if wants(Capability::Kill) && !source.allow_kill {
             changes.push(Change::Set("allow_kill", true.into()));
         }
-        if wants(Capability::Plans) && !options.plans {
+        if wants(Capability::Plans) && !source.plans {
             changes.push(Change::Set("plans", true.into()));
         }
         if let Some(path) = &self.error_log {
             let value = path_value(path)?;
-            if value.as_str().map(PathBuf::from) != options.error_log {
+            if value.as_str().map(PathBuf::from) != source.error_log {
                 changes.push(Change::Set("error_log", value));
             }
         }
-        if let Some(unit) = self.journal_unit.as_ref().filter(|_| self.journal_unit != options.journal_unit) {
+        if let Some(unit) = self.journal_unit.as_ref().filter(|_| self.journal_unit != source.journal_unit) {
             changes.push(Change::Set("journal_unit", unit.as_str().into()));
         }
-        if let Some(listed) = &source.spec.tables {
+        if let Some(listed) = &source.tables {
             let absent = tables.into_iter().filter(|table| !listed.iter().any(|name| name == table));
             changes.extend(absent.map(Change::AddTable));
         }
@@ -263,7 +263,7 @@ async fn grant<'a>(
     terminal: &Terminal,
 ) -> Result<(Script, bool, Option<Admin<'a>>), Error> {
     let source = &database.node.sources[database.number];
-    let account = database.engine.accounts(&source.spec, &source.options, program).map_err(Error::Refused)?;
+    let account = database.engine.accounts(source, program).map_err(Error::Refused)?;
     let missing = async || match within(SCRIPT_TIMEOUT, account.missing(&args.capabilities)).await {
         Ok(script) => Ok(script),
         Err(why) => Err(database.failure(why).await),
@@ -282,17 +282,17 @@ async fn grant<'a>(
         }
     };
     // Without this check, a rejected login would be only a warning for each statement.
-    if let Err(why) = admin.ask::<bool>(Request::Exists(Access::of(&source.spec))).await {
+    if let Err(why) = admin.ask::<bool>(Request::Exists(Access::of(source))).await {
         return Err(Error::Refused(format!(
             "cannot act as {admin_name}: {why}; check the name, and enter its password at the prompt or set \
              {ADMIN_PASSWORD_VARIABLE}. Without --admin, the command prints the grants"
         )));
     }
-    let password = match source.spec.password.clone() {
+    let password = match source.password.clone() {
         Some(secret) => Some(secret.now().await.map_err(Error::Refused)?),
         None => inline_password,
     };
-    let (access, exclude_databases) = (Access::of(&source.spec), source.options.exclude_databases.clone());
+    let (access, exclude_databases) = (Access::of(source), source.exclude_databases.clone());
     if let Err(why) = admin.ask::<()>(Request::Grant { access, password, exclude_databases, allow_kill: false }).await {
         (terminal.note)(&format!("warning: {why}"))?;
     }

@@ -4,13 +4,13 @@ use toml_edit::{InlineTable, Value};
 use unum_host::Program;
 use unum_sdk::{DiagnosticCode, Error};
 
+use crate::source::Account;
 use super::add::{new_password, path_value};
 use super::administrator::{Access, Admin, Request, variable};
 use super::edit::{AgentFile, name};
 use super::source_edit::{Change, changed};
 use super::target::{Target, sanitize};
 use crate::engines::Database;
-use crate::readers::collector::Account;
 use crate::runtime::check::{Print, SCRIPT_TIMEOUT};
 use crate::runtime::manifest::NodeSpec;
 use crate::source::{Secret, within};
@@ -32,8 +32,8 @@ pub(super) fn check_kind(database: &dyn Database) -> Result<&'static str, Error>
 /// Whether the source with this index has a working account.
 pub(super) async fn is_ready(node: &NodeSpec, number: usize) -> bool {
     let source = &node.sources[number];
-    let Some(account) = &source.options.collector else { return false };
-    source.engine.probe_collectors(&source.spec, account).await.is_ok()
+    let Some(account) = &source.collector else { return false };
+    source.engine().probe_collectors(source, account).await.is_ok()
 }
 
 /// Sets the key `collector` of the source with this index, or repairs the account that an earlier call has set.
@@ -44,13 +44,13 @@ pub(super) async fn allow(
     note: Print,
 ) -> Result<(), Error> {
     let source = &node.sources[number];
-    let (target, _) = Target::of_entry(source.spec.url.as_deref().unwrap_or_default())?;
+    let (target, _) = Target::of_entry(source.url.as_deref().unwrap_or_default())?;
     let user = user_of(&target);
     let file_name = format!("{}@{}.password", sanitize(&user), sanitize(&target.server()));
     let path = file.directory().join(&file_name);
     let failed = |why: String| Error::Refused(format!("cannot allow collectors for {}: {why}", name(node)));
-    if let Some(account) = &source.options.collector {
-        let Err(why) = source.engine.probe_collectors(&source.spec, account).await else { return Ok(()) };
+    if let Some(account) = &source.collector {
+        let Err(why) = source.engine().probe_collectors(source, account).await else { return Ok(()) };
         let is_saved = matches!(&account.password, Some(Secret::File(own)) if own.ends_with(&file_name));
         if account.user != user || !is_saved || why.code != DiagnosticCode::AuthenticationFailed {
             return Err(failed(why.message));
@@ -72,13 +72,13 @@ pub(super) async fn allow(
     // Save the password before creating the account, so that an interrupted command can be repeated.
     file.save_password(&file_name, &password)?;
     if let Some(admin) = admin {
-        let request = Request::CreateForCollectors(Access::of(&source.spec), password);
+        let request = Request::CreateForCollectors(Access::of(source), password);
         if admin.ask::<bool>(request).await.map_err(|why| failed(why.text))? {
             note(&format!("Created the account {user}. Its password is in {}.", path.display()))?;
         }
     }
     let account = Account { user: user.clone(), password: Some(Secret::File(path)) };
-    if let Err(why) = source.engine.probe_collectors(&source.spec, &account).await {
+    if let Err(why) = source.engine().probe_collectors(source, &account).await {
         let is_login = why.code == DiagnosticCode::AuthenticationFailed;
         return Err(failed(if is_login { format!("{}; {remedy}", why.message) } else { why.message }));
     }
@@ -91,10 +91,10 @@ pub(super) async fn allow(
 /// Tells what the account of the source with this index can do without any grant.
 pub(super) async fn review(node: &NodeSpec, number: usize, program: &Program, note: Print) -> Result<(), Error> {
     let source = &node.sources[number];
-    let Some((account, database)) = source.options.collector.as_ref().zip(source.engine.database()) else {
+    let Some((account, database)) = source.collector.as_ref().zip(source.engine().database()) else {
         return Ok(());
     };
-    let accounts = database.accounts(&source.spec, &source.options, program).map_err(Error::Refused)?;
+    let accounts = database.accounts(source, program).map_err(Error::Refused)?;
     match within(SCRIPT_TIMEOUT, accounts.reach_of(&account.user)).await {
         Ok(notes) => notes.iter().try_for_each(|text| note(text)),
         Err(why) => note(&format!("warning: cannot check what {} may do: {why}", account.user)),

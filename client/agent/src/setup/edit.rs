@@ -40,17 +40,16 @@ pub(super) fn name(node: &NodeSpec) -> String {
 }
 
 fn entries(node: &NodeSpec) -> Vec<Entry> {
-    let entries = node.sources.iter().map(|source| {
-        let spec = &source.spec;
+    let entries = node.sources.iter().map(|spec| {
         let text = spec.url.as_deref().unwrap_or_default();
         // An unescaped password could be mistaken for a part of the address.
         let rest = text.rsplit_once('@').filter(|_| has_inline_password(text));
         let url = Url::parse(&rest.map_or(text.to_owned(), |(_, rest)| format!("tcp://{rest}")));
         Entry {
             node: name(node),
-            kind: source.engine.name().to_owned(),
-            address: source
-                .engine
+            kind: spec.kind.name().to_owned(),
+            address: spec
+                .engine()
                 .database()
                 .zip(url.ok())
                 .map_or_else(|| spec.address(), |(database, url)| server(database, &url)),

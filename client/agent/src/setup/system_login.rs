@@ -6,7 +6,6 @@ use unum_host::Program;
 
 use super::administrator::login;
 use super::target::Target;
-use crate::readers::context::Options;
 use crate::readers::system_user::SystemUser;
 use crate::source::SourceError;
 
@@ -41,7 +40,7 @@ impl SystemLogin {
     /// Whether the login works, and reaches the server at the loopback `port`, which could also lead to a container.
     fn check(&self, name: &str, port: Option<u16>, program: &Program) -> Result<bool, SourceError> {
         let spec = login(&self.target, &self.target.default_spec(), name, None).ok_or("no password")?;
-        let admin = self.target.database.accounts(&spec, &Options::default(), program)?;
+        let admin = self.target.database.accounts(&spec, program)?;
         match port {
             Some(port) => self.user.call(spec.timeout, admin.listens_on_loopback(port)),
             None => self.user.call(spec.timeout, admin.log_in()).map(|()| true),

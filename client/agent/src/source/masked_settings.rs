@@ -2,25 +2,24 @@
 
 use serde::Deserialize;
 
-use crate::readers::metrics::matches as matches_pattern;
-use crate::source::Reading;
+use super::{Reading, wildcard};
 
 /// Case-insensitive setting names, with `*` as a wildcard.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(transparent)]
-pub(super) struct MaskedSettings(Vec<String>);
+pub struct MaskedSettings(Vec<String>);
 
 fn matches(pattern: &str, key: &str) -> bool {
-    matches_pattern(&pattern.to_lowercase(), &key.to_lowercase())
+    wildcard::matches(&pattern.to_lowercase(), &key.to_lowercase())
 }
 
 impl MaskedSettings {
-    pub(super) fn has(&self, key: &str) -> bool {
+    pub(crate) fn has(&self, key: &str) -> bool {
         self.0.iter().any(|pattern| matches(pattern, key))
     }
 
     /// Marks the matching settings of the node and of its cluster as secrets.
-    pub(super) fn apply(&self, reading: &mut Reading) {
+    pub(crate) fn apply(&self, reading: &mut Reading) {
         let of_cluster = reading.cluster.as_mut().and_then(|cluster| cluster.config.as_mut());
         for entry in reading.config.iter_mut().chain(of_cluster).flatten() {
             entry.secret |= self.has(&entry.key);
@@ -28,7 +27,7 @@ impl MaskedSettings {
     }
 
     /// The patterns that match no setting, and so may be misspelled.
-    pub(super) fn unmatched(&self, reading: &Reading) -> Vec<&str> {
+    pub(crate) fn unmatched(&self, reading: &Reading) -> Vec<&str> {
         let of_cluster = reading.cluster.as_ref().and_then(|cluster| cluster.config.as_ref());
         let entries = || reading.config.iter().chain(of_cluster).flatten();
         self.0
@@ -45,12 +44,11 @@ mod tests {
     use unum_sdk::config::{ConfigEntry, ConfigType};
 
     use super::*;
-    use crate::runtime::source_entry::SourceEntry;
-    use crate::source::Cluster;
+    use crate::source::{Cluster, SourceSpec};
 
     #[test]
     fn node_and_cluster_settings_that_match_a_mask_pattern_become_secrets() {
-        let source: SourceEntry =
+        let source: SourceSpec =
             toml::from_str("mask_settings = ['*_command', 'App.pin', 'work']\nkind = 'pd'").unwrap();
         let config = || {
             Some(

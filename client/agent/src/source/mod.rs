@@ -13,9 +13,11 @@ pub mod adapter;
 mod capability;
 mod error;
 pub(crate) mod grants;
+mod masked_settings;
 pub mod setting;
 mod spec;
 mod time;
+pub(crate) mod wildcard;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,7 +32,8 @@ use self::adapter::Target;
 pub(crate) use self::capability::Capability;
 pub use self::error::SourceError;
 pub(crate) use self::error::{Cause, Refusal};
-pub use self::spec::{Kind, Secret, SourceSpec, Tls, duration};
+pub use self::masked_settings::MaskedSettings;
+pub use self::spec::{Account, Kind, Release, Scope, Secret, SourceSpec, Tls, duration};
 pub(crate) use self::time::{now_us, within};
 
 /// The facts of a source's settings, by key.

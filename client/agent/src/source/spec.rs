@@ -9,7 +9,8 @@ use serde::{Deserialize, Deserializer};
 use unum_proto::io_error::{HIDDEN_NAME, may_be_secret};
 use unum_proto::schemas;
 
-use crate::parsers::{Format, LinePattern, RowsPath};
+use super::{MaskedSettings, TableSelection, wildcard};
+use crate::parsers::{Columns, Format, LinePattern, RowsPath};
 
 /// The kind of a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -33,6 +34,8 @@ pub enum Kind {
     Command,
     /// The contents of a file.
     File,
+    /// A Go program's heap profile.
+    Pprof,
 }
 
 impl Kind {
@@ -128,13 +131,13 @@ impl Kind {
             Self::Tikv => &["config", "metrics", "database_log", "database_events"],
             Self::Prometheus => &["metrics"],
             Self::Command | Self::File => &[],
+            Self::Pprof => &["memory_consumers"],
         }
     }
-}
 
-impl fmt::Display for Kind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+    /// The value of `kind` in `agent.toml`.
+    pub fn name(self) -> &'static str {
+        match self {
             Self::Mysql => "mysql",
             Self::Postgres => "postgres",
             Self::Redis => "redis",
@@ -144,7 +147,14 @@ impl fmt::Display for Kind {
             Self::Prometheus => "prometheus",
             Self::Command => "command",
             Self::File => "file",
-        })
+            Self::Pprof => "pprof",
+        }
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
     }
 }
 
@@ -199,6 +209,67 @@ pub struct SourceSpec {
     /// For log lines, a regular expression whose named groups become columns.
     #[serde(default, deserialize_with = "parsed")]
     pub pattern: Option<LinePattern>,
+    /// The declared columns of a command or file source.
+    #[serde(default, deserialize_with = "parsed")]
+    pub schema: Option<Columns>,
+    /// Whether `KILL … ON NODE` may kill the database's sessions.
+    #[serde(default)]
+    pub allow_kill: bool,
+    /// The settings to treat as secrets, in addition to the detected ones.
+    #[serde(default)]
+    pub mask_settings: MaskedSettings,
+    /// The database's log file, or a directory of them.
+    pub error_log: Option<PathBuf>,
+    /// The systemd unit whose journal holds the database's log.
+    pub journal_unit: Option<String>,
+    /// Whether to redact log messages. Defaults to `redact`.
+    pub redact_logs: Option<bool>,
+    /// Whether to collect execution plans.
+    #[serde(default)]
+    pub plans: bool,
+    /// The part of a TiDB cluster that the source describes.
+    pub scope: Option<Scope>,
+    /// Patterns of the PostgreSQL databases to which the agent does not connect.
+    #[serde(default)]
+    pub exclude_databases: Vec<String>,
+    /// Overrides whether the database runs on this host, for misleading addresses such as that of a tunnel.
+    pub local: Option<bool>,
+    /// An earlier release whose rows the source publishes in PostgreSQL's `table_sizes` and `sequence_usage`, and in
+    /// MariaDB's `processlist`.
+    pub compatibility: Option<Release>,
+    /// The trusted PostgreSQL schemas in which the agent's queries look up names. Empty means only `pg_catalog`.
+    #[serde(default)]
+    pub search_path: Vec<String>,
+    /// The server time that the source's collectors may use, in percent of one core.
+    #[serde(default, deserialize_with = "cost_budget")]
+    pub cost_budget: Option<f64>,
+    /// The account that runs the queries of `CREATE COLLECTOR`. Without it, none run.
+    pub collector: Option<Account>,
+}
+
+/// Whether a source describes one member of a TiDB cluster or the whole cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Scope {
+    Server,
+    Cluster,
+}
+
+/// The value of `compatibility`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+pub enum Release {
+    #[serde(rename = "0.2")]
+    V0_2,
+    #[serde(rename = "0.3")]
+    V0_3,
+}
+
+/// The `collector` key of a source.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Account {
+    pub user: String,
+    pub password: Option<Secret>,
 }
 
 /// The TLS options of a source. Certificates and keys are PEM files.
@@ -322,7 +393,44 @@ impl SourceSpec {
             format: None,
             rows: None,
             pattern: None,
+            schema: None,
+            allow_kill: false,
+            mask_settings: MaskedSettings::default(),
+            error_log: None,
+            journal_unit: None,
+            redact_logs: None,
+            plans: false,
+            scope: None,
+            exclude_databases: Vec::new(),
+            local: None,
+            compatibility: None,
+            search_path: Vec::new(),
+            cost_budget: None,
+            collector: None,
         }
+    }
+
+    /// Whether the database's processes and files are on this host.
+    pub(crate) fn is_local(&self) -> bool {
+        self.local.unwrap_or_else(|| self.has_local_url())
+    }
+
+    pub(crate) fn collector_user(&self) -> Option<&str> {
+        self.collector.as_ref().map(|account| account.user.as_str())
+    }
+
+    pub(crate) fn excludes(&self, database: &str) -> bool {
+        self.exclude_databases.iter().any(|pattern| wildcard::matches(pattern, database))
+    }
+
+    /// The tables that the source is to publish.
+    pub(crate) fn selected_tables(&self) -> Result<TableSelection, String> {
+        TableSelection::among(self.kind.tables(), self.kind.name(), self.tables.as_deref())
+    }
+
+    /// Whether the source publishes `processlist`.
+    pub(crate) fn has_sessions(&self) -> bool {
+        self.selected_tables().is_ok_and(|wanted| wanted.has(schemas::processlist::TABLE.name))
     }
 
     /// The URL, or an error if it is missing.
@@ -353,7 +461,7 @@ impl SourceSpec {
     }
 
     /// Whether the address refers to this host. Does not resolve names, because that can block.
-    pub fn is_local(&self) -> bool {
+    pub fn has_local_url(&self) -> bool {
         let Some(url) = self.url.as_deref().and_then(|url| url::Url::parse(url).ok()) else { return true };
         // A PostgreSQL URL may give the host as a query parameter.
         let apart = || url.query_pairs().find(|(key, _)| matches!(&**key, "host" | "hostaddr"));
@@ -381,6 +489,16 @@ fn interval() -> Duration {
 
 fn timeout() -> Duration {
     Duration::from_secs(10)
+}
+
+fn cost_budget<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, D::Error> {
+    let percent = f64::deserialize(deserializer)?;
+    if !(f64::MIN_POSITIVE..=100.0).contains(&percent) {
+        return Err(serde::de::Error::custom(format!(
+            "cost_budget is {percent}, but must be a percentage of one core above 0 and at most 100"
+        )));
+    }
+    Ok(Some(percent))
 }
 
 fn yes() -> bool {
@@ -422,7 +540,7 @@ mod tests {
 
     #[test]
     fn local_sources_are_recognized_from_the_url() {
-        let is_local = |url: &str| SourceSpec { url: Some(url.into()), ..SourceSpec::new(Kind::Postgres) }.is_local();
+        let is_local = |url: &str| SourceSpec { url: Some(url.into()), ..SourceSpec::new(Kind::Postgres) }.has_local_url();
         for url in [
             "mysql://unum@127.0.0.1:3306",
             "postgres://unum@[::1]:5432/app",

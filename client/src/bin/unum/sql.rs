@@ -8,7 +8,7 @@ use clap::Args;
 use clap::error::ErrorKind;
 use unum_host::file_kind::FileKind;
 use unum_proto::io_error;
-use unum_repl::{OutputFormat, Script, Verdict};
+use unum_repl::{Format, Script, Verdict};
 use unum_sdk::{Consistency, Error, Invalid};
 
 use crate::Connection;
@@ -26,7 +26,7 @@ pub(crate) struct SqlArgs {
     file: Option<PathBuf>,
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
-    format: OutputFormat,
+    format: Format,
     /// Like --format csv, but prefix ' to strings that a spreadsheet would evaluate as formulas.
     #[arg(long, conflicts_with = "format")]
     csv_safe: bool,
@@ -64,7 +64,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         return Err(Error::Refused("-o would overwrite the script of -f; choose another output file".to_owned()));
     }
     let user = args.connection.user.clone().or_else(|| std::env::var("USER").ok()).unwrap_or_default();
-    let format = if args.csv_safe { OutputFormat::CsvSafe } else { args.format };
+    let format = if args.csv_safe { Format::CsvSafe } else { args.format };
     let client = args.connection.open().await?.with_consistency(args.consistency).with_user(user);
     let text = if let Some(path) = file {
         read_script(path, std::fs::File::open(path))
@@ -76,7 +76,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         if args.output.is_some() {
             warn("the interactive shell ignores -o; type \\o FILE, or pass the statement with -e");
         }
-        return unum_repl::run_interactive_as(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
+        return unum_repl::run_interactive(&client, format, !args.no_rc).await.map(|()| ExitCode::SUCCESS);
     } else {
         read_script(Path::new("-"), Ok(std::io::stdin()))
             .map_err(|why| Error::Refused(format!("standard input cannot be read: {why}")))?
@@ -85,7 +85,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         warn("there is no statement to run; pass one with -e 'SQL', or use a terminal (docker exec -it, ssh -t)");
     }
     let script = Script { bail: args.bail, output: args.output.as_deref(), file, ..Script::default() };
-    Ok(match unum_repl::run_script_as(&client, &text, script, format, &mut std::io::stdout()).await? {
+    Ok(match unum_repl::run_script(&client, &text, script, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
         Verdict::Failed { exit_code } => ExitCode::from(exit_code),
     })

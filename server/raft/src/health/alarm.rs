@@ -54,7 +54,7 @@ pub enum AlarmKind {
     RuleFailing,
     /// Some rules returned more rows than they can record. Value: the number of rules.
     RuleTruncated,
-    /// Some enabled rules or rollout guards have missed two evaluations. Value: their number.
+    /// Some enabled rules have missed two evaluations. Value: their number.
     RuleStalled,
     /// This replica lacks alert destinations that other members have. Value: the number of missing destinations.
     NotificationsDiffer,
@@ -67,6 +67,8 @@ pub enum AlarmKind {
     /// A recent sample was still unwritten when the next one was due. Value: how long the sample had waited, in
     /// seconds.
     HistoryBehind,
+    /// The guards of some rollouts have missed two evaluations. Value: their number.
+    GuardLate,
 }
 
 pub(crate) const ORIGINAL_RUNNING: &str = "a restored cluster and its original are both running, and each may have writes \
@@ -75,7 +77,7 @@ pub(crate) const ORIGINAL_RUNNING: &str = "a restored cluster and its original a
 
 impl AlarmKind {
     /// Every kind of alarm.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::DiskFull,
         Self::SlowDisk,
         Self::CatalogFull,
@@ -102,6 +104,7 @@ impl AlarmKind {
         Self::ClockOffset,
         Self::OldClusterRunning,
         Self::HistoryBehind,
+        Self::GuardLate,
     ];
 
     /// The name used in SQL and in `docs/MONITORING.md`.
@@ -133,6 +136,7 @@ impl AlarmKind {
             Self::ClockOffset => "clock_offset",
             Self::OldClusterRunning => "old_cluster_running",
             Self::HistoryBehind => "history_behind",
+            Self::GuardLate => "guard_late",
         }
     }
 
@@ -148,6 +152,7 @@ impl AlarmKind {
                 | Self::RuleFailing
                 | Self::RuleTruncated
                 | Self::RuleStalled
+| Self::GuardLate
         )
     }
 }
@@ -277,10 +282,13 @@ impl fmt::Display for Alarm {
                 f,
                 "{value} of the rules returned too many rows, so some findings are missing; see inspection.rules"
             ),
-            AlarmKind::RuleStalled => write!(
+            AlarmKind::RuleStalled => {
+                write!(f, "{value} of the rules have not run for two sample intervals; check the leader's load and log")
+            }
+            AlarmKind::GuardLate => write!(
                 f,
-                "{value} of the rules and rollout guards have not run for two sample intervals; check the leader's \
-                 load and log, and `unum upgrade status`"
+                "{value} of the rollout guards have not run for two sample intervals; check the leader's load and log, \
+                 and consider rolling back the unguarded changes"
             ),
             AlarmKind::NotificationsDiffer => write!(
                 f,

@@ -396,6 +396,7 @@ const ALARM_KINDS: [(AlarmKind, wire::alarm::Kind); AlarmKind::ALL.len()] = [
     (AlarmKind::ClockOffset, wire::alarm::Kind::ClockOffset),
     (AlarmKind::OldClusterRunning, wire::alarm::Kind::OldClusterRunning),
     (AlarmKind::HistoryBehind, wire::alarm::Kind::HistoryBehind),
+    (AlarmKind::GuardLate, wire::alarm::Kind::GuardLate),
 ];
 
 impl From<Alarm> for wire::Alarm {

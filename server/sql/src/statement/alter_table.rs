@@ -32,7 +32,7 @@ pub(super) fn parse(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result
     if is_built_in(table.as_str()) {
         return Err(Error::Invalid(format!("{CLUSTER_PREFIX}{table} is a built-in table, which has no options")));
     }
-    Ok(Command::View(ViewChange::TableOptions(OptionsChange { change, change_key: change_key::at_end(statement)? })))
+    Ok(Command::TableOptions(OptionsChange { change, change_key: change_key::at_end(statement)? }))
 }
 
 fn options_change(statement: &mut Cursor<'_>, table: &TableName) -> Result<Option<Kind>, Error> {

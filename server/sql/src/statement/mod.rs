@@ -98,8 +98,12 @@ pub enum Command {
         /// The statement's `CHANGE KEY`.
         change_key: Option<String>,
     },
-    /// Creates or drops views or a collector.
+    /// Creates or drops views.
     View(ViewChange),
+    /// Creates or drops a collector.
+    Collector(collector::CollectorChange),
+    /// Sets a table's key or reservation.
+    TableOptions(alter_table::OptionsChange),
     /// Takes a sample, or changes the history's policy, baselines or purges.
     History(history::HistoryStatement),
     /// Changes rules, or acknowledges a finding.
@@ -263,7 +267,7 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
         Some((Head { grammar: Grammar::Collector(parse), .. }, words)) => {
             let mut statement = Cursor::new(tokens.all().to_vec());
             statement.skip(words);
-            return Ok(Statement::Command(Command::View(ViewChange::Collector(parse(&mut statement)?))));
+            return Ok(Statement::Command(Command::Collector(parse(&mut statement)?)));
         }
         Some((Head { grammar: Grammar::Watch, .. }, _)) => {
             let why = "WATCH is not supported on this interface; use `unum sql`, Client::watch in the SDK, or /v1/watch \

@@ -7,26 +7,19 @@ use unum_proto::model::TableName;
 use unum_proto::stored::DropViews;
 
 use super::Select;
-use super::alter_table::OptionsChange;
-use super::collector::CollectorChange;
 use crate::syntax::Tokens;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
 use crate::variables::Context;
 use crate::{Error, ErrorKind};
 
-/// A statement that changes named queries.
+/// A statement that changes views.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum ViewChange {
     /// `CREATE VIEW`.
     Create(NewView),
     /// `DROP VIEW`.
     Drop(DropViews),
-    /// `CREATE COLLECTOR` or `DROP COLLECTOR`. The released enum `Command` cannot gain a variant.
-    Collector(CollectorChange),
-    /// `ALTER TABLE` with a key or a reservation, for the same reason.
-    TableOptions(OptionsChange),
 }
 
 /// A view as `CREATE VIEW` describes it.

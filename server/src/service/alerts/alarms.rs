@@ -40,9 +40,9 @@ fn scope_of(kind: AlarmKind) -> Scope {
 
 /// Critical means that monitoring has stopped, or that data is at risk.
 fn severity_of(kind: AlarmKind) -> Severity {
-    use AlarmKind::{DiskFull, Insecure, LeftBehind, NoLeader, OldClusterRunning, RuleStalled};
+    use AlarmKind::{DiskFull, GuardLate, Insecure, LeftBehind, NoLeader, OldClusterRunning, RuleStalled};
     match kind {
-        DiskFull | NoLeader | LeftBehind | RuleStalled | OldClusterRunning => Severity::Critical,
+        DiskFull | NoLeader | LeftBehind | RuleStalled | GuardLate | OldClusterRunning => Severity::Critical,
         Insecure => Severity::Info,
         _ => Severity::Warning,
     }

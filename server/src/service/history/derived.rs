@@ -15,6 +15,7 @@ use unum_history::derived::Header;
 use unum_proto::model::TableName;
 use unum_sql::increases::{Merge, SampleWriter, discard_invalid, missing_files};
 
+use super::Error;
 use super::HistoryService;
 use super::space::{Space, is_recent};
 
@@ -28,20 +29,6 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// For each file that could not be built: the time of the last attempt, and the pause after it.
 type Failures = HashMap<(TableName, RangeInclusive<u64>), (Instant, Duration)>;
-
-/// A failure to build a derived file. It is a separate type, because the service's error enum is released and
-/// exhaustive, and so cannot gain variants.
-#[derive(Debug, thiserror::Error)]
-enum Error {
-    #[error(transparent)]
-    Service(#[from] super::Error),
-    #[error(transparent)]
-    Store(#[from] unum_history::Error),
-    #[error(transparent)]
-    Increases(#[from] unum_sql::Error),
-    #[error(transparent)]
-    Task(#[from] tokio::task::JoinError),
-}
 
 /// Stores the increases of a sample that has just been written.
 pub(super) async fn write_sample(

@@ -85,6 +85,9 @@ pub enum Error {
     /// Another member did not deliver a file.
     #[error(transparent)]
     Peer(#[from] unum_raft::transport::PeerError),
+    /// The increases of counters cannot be computed.
+    #[error(transparent)]
+    Increases(#[from] unum_sql::Error),
     /// The operation panicked. History is not essential, so the replica continues.
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),

@@ -43,23 +43,25 @@ pub(super) async fn run(group: Group, guards: Rounds) {
     let gauges = kinds.map(|(kind, status)| {
         (kind, metrics::gauge!("unum_rules_unhealthy", "replica" => group.replica().to_string(), "status" => status))
     });
+    let raise = |kind, count: usize| group.raise(kind, (count > 0 && group.leads()).then_some(count as u64));
     loop {
         ticker::next(POLL_INTERVAL).await;
         let state = group.state_reader().newest();
         let enabled: Vec<_> = state.rules().all().map(|(_, rule)| rule).filter(|rule| !rule.is_disabled).collect();
         let interval = Duration::from_secs(state.history().policy().interval_s);
+
         let late = guards.late(&rollout::active_ids(&group), 2 * interval + STALL_GRACE, Instant::now());
         let details: Vec<_> = late.iter().map(|id| format!("the guard of rollout {id} is late")).collect();
-        group.set_alarm_detail(AlarmKind::RuleStalled, details.join("; "));
+        group.set_alarm_detail(AlarmKind::GuardLate, details.join("; "));
+        raise(AlarmKind::GuardLate, late.len());
+
         for (kind, gauge) in &gauges {
             let count = match kind {
                 AlarmKind::RuleStalled => progress.count_stalled(&enabled, interval, Instant::now()),
                 _ => enabled.iter().filter(|rule| alarm_of(rule) == Some(*kind)).count(),
             };
             gauge.set(count as f64);
-            // `AlarmKind` is exhaustive and released, so late guards share the alarm of stalled rules.
-            let count = if *kind == AlarmKind::RuleStalled { count + late.len() } else { count };
-            group.raise(*kind, (count > 0 && group.leads()).then_some(count as u64));
+            raise(*kind, count);
         }
     }
 }

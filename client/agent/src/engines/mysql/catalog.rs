@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 use mysql_async::{Conn, Error};
 
+use crate::source::SourceSpec;
 use super::flavor::Flavor;
 use super::gaps::{self, Parts};
 use super::sequences;
 use super::session::{integer, named, rows};
 use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS, TABLE_KEY, index_reads, join, too_many_tables};
-use crate::readers::context::Options;
 use crate::readers::definitions::Listing;
 use crate::readers::rows::{Named, text, text_ref};
 
@@ -127,7 +127,7 @@ impl Catalog {
     pub(super) async fn read(
         &mut self,
         parts: &mut Parts<'_>,
-        options: &Options,
+        spec: &SourceSpec,
         most: usize,
     ) -> Result<Vec<Named>, Error> {
         self.refresh(parts).await?;
@@ -137,7 +137,7 @@ impl Catalog {
         match parts.table {
             "table_sizes" => {
                 let visible: BTreeSet<String> = self.tables.iter().map(|table| table.schema.clone()).collect();
-                let checked = gaps::databases_besides(parts, &visible, |name| options.excludes(name)).await;
+                let checked = gaps::databases_besides(parts, &visible, |name| spec.excludes(name)).await;
                 parts.or_missing("databases without a grant", checked).map(|()| self.largest(most))
             }
             "database_sizes" => Ok(self.database_sizes(most)),

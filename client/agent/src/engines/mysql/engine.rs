@@ -6,13 +6,14 @@ use unum_host::Program;
 use unum_proto::wire::Collector;
 use url::Url;
 
+use crate::source::Account;
 use super::grants::{COMPOUND, MysqlAccounts};
 use super::{Mysql, collector, error_log, message_files, remedies};
 use crate::config::file::Format;
 use crate::engines::address::parameter;
 use crate::engines::{Conventions, Database, Engine, unified_log};
-use crate::readers::collector::{Account, Answer, Failure};
-use crate::readers::context::{Context, Options};
+use crate::readers::collector::{Answer, Failure};
+use crate::readers::context::Context;
 use crate::readers::kill::Sessions;
 use crate::readers::logs::Logging;
 use crate::readers::redact::Dialect;
@@ -53,10 +54,6 @@ pub(in crate::engines) struct MysqlEngine;
 
 #[async_trait]
 impl Engine for MysqlEngine {
-    fn name(&self) -> &'static str {
-        "mysql"
-    }
-
     fn kind(&self) -> Kind {
         Kind::Mysql
     }
@@ -89,12 +86,12 @@ impl Engine for MysqlEngine {
         Some(&Self)
     }
 
-    fn accounts(&self, spec: &SourceSpec, options: &Options, _program: &Program) -> Result<Box<dyn Accounts>, String> {
-        Ok(Box::new(MysqlAccounts { spec: spec.clone(), options: options.clone() }))
+    fn accounts(&self, spec: &SourceSpec, _program: &Program) -> Result<Box<dyn Accounts>, String> {
+        Ok(Box::new(MysqlAccounts { spec: spec.clone() }))
     }
 
     fn sessions(&self, spec: &SourceSpec, program: &Program) -> Result<Option<Box<dyn Sessions>>, String> {
-        Ok(Some(Box::new(Mysql::new(spec, program, Context::new(spec, Options::default(), &LOGGING))?)))
+        Ok(Some(Box::new(Mysql::new(spec, program, Context::new(spec, None, &LOGGING))?)))
     }
 
     async fn collect(

@@ -156,7 +156,7 @@ async fn observe(
         rows(parts.conn, if parts.server.flavor == Flavor::Mysql { BY_CODE } else { BY_STATEMENT }).await?;
     let mut recent = parts.optional("the latest failed statements", RECENT).await?;
     let is_collector = |row: &Named| match text_ref(row, "user") {
-        Some(user) => Some(user) == context.options().collector_user(),
+        Some(user) => Some(user) == context.spec().collector_user(),
         None => context.is_collector(row),
     };
     counters.retain(|row| !is_collector(row));

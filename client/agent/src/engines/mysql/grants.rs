@@ -11,7 +11,6 @@ use super::option_file;
 use super::provider::Provider;
 use super::sequences::sequences;
 use super::session::{Server, Session, identifier, is_forbidden, is_refusal, literal, one, rows};
-use crate::readers::context::Options;
 use crate::source::grants::{Accounts, Configured, Script, Statement};
 use crate::source::{Capability, SourceError, SourceSpec};
 
@@ -39,7 +38,6 @@ const APPLICATION_DATABASES: &str = "SELECT SCHEMA_NAME FROM information_schema.
 
 pub(super) struct MysqlAccounts {
     pub spec: SourceSpec,
-    pub options: Options,
 }
 
 fn replica_status(server: &Server) -> &'static str {
@@ -116,13 +114,13 @@ pub(super) async fn may_reset_all(conn: &mut Conn) -> Result<bool, Error> {
 }
 
 /// The privileges that `EXPLAIN` lacks in the application's databases. A global grant would expose password hashes.
-async fn for_plans(conn: &mut Conn, grants: &[String], options: &Options) -> Result<Vec<String>, Error> {
+async fn for_plans(conn: &mut Conn, grants: &[String], spec: &SourceSpec) -> Result<Vec<String>, Error> {
     let databases: Vec<String> = conn.query(APPLICATION_DATABASES).await?;
     // With this MySQL setting, a grant's database name is not a pattern.
     let literal_names = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'partial_revokes' AND Value = 'ON'";
     let has_patterns = rows(conn, literal_names).await?.is_empty();
     let mut privileges = Vec::new();
-    for name in databases.iter().filter(|name| !options.excludes(name)) {
+    for name in databases.iter().filter(|name| !spec.excludes(name)) {
         let pattern = name.replace('\\', "\\\\").replace('_', "\\_").replace('%', "\\%");
         let [plain, escaped] = [name, &pattern].map(|name| format!("{}.*", identifier(name)));
         let held = ["*.*", plain.as_str(), escaped.as_str()].map(|scope| granted(grants, scope)).concat();
@@ -185,7 +183,7 @@ impl MysqlAccounts {
         }
         if server.flavor != Flavor::Tidb && !has_any(&global, &["SELECT", "REFERENCES"]) {
             let mut hidden = Vec::new();
-            let is_excluded = |name: &str| self.options.excludes(name);
+            let is_excluded = |name: &str| self.spec.excludes(name);
             hidden_databases(&mut Parts { conn, server, table: "table_sizes", missing: &mut hidden }, is_excluded)
                 .await?;
             privileges.extend((!server.sees_all || !hidden.is_empty()).then(|| METADATA.to_owned()));
@@ -193,7 +191,7 @@ impl MysqlAccounts {
         privileges.extend(administrative(server, &global, capabilities));
         // TiDB records the plans of the statements that it runs.
         if capabilities.contains(&Capability::Plans) && server.flavor != Flavor::Tidb {
-            privileges.extend(for_plans(conn, &grants, &self.options).await?);
+            privileges.extend(for_plans(conn, &grants, &self.spec).await?);
         }
         let mut statements: Vec<_> = privileges.iter().map(|privilege| grant(privilege, server)).collect();
         if server.flavor == Flavor::Mariadb {
@@ -285,7 +283,7 @@ impl Accounts for MysqlAccounts {
         }
         let facts = rows(&mut session.conn, option_file::FACTS).await;
         let facts = finish(session, facts).await?.concat();
-        Ok(option_file::configure(&facts, self.spec.is_local())?)
+        Ok(option_file::configure(&facts, self.spec.has_local_url())?)
     }
 
     async fn execute(&self, statement: &Statement) -> Result<(), SourceError> {

@@ -124,7 +124,7 @@ impl Plans {
         spec: &SourceSpec,
         context: &Context,
     ) -> Result<(), Error> {
-        if context.options().plans && self.next_round.is_none_or(|next| Instant::now() >= next) {
+        if context.spec().plans && self.next_round.is_none_or(|next| Instant::now() >= next) {
             self.examples.retain(|_, example| example.added_at.elapsed() < EXAMPLE_AGE_MAX);
             let recent = if parts.server.flavor == Flavor::Mysql { EXAMPLES_MYSQL } else { EXAMPLES_MARIADB };
             let mut seen = BTreeSet::new();

@@ -10,6 +10,7 @@ use unum_host::process::{ProcessFacts, ProcessSelector};
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::current;
 
+use crate::source::Scope;
 use super::catalog::{self, Catalog};
 use super::deadlocks::Deadlocks;
 use super::error_log::ErrorLog;
@@ -27,7 +28,7 @@ use super::summary::Summary;
 use super::transactions::{LONG_QUEUE, LONG_QUEUE_POLLS, Transactions};
 use super::{definitions, identity, memory, replication, settings, tables, tidb, topology, workload};
 use crate::readers::budget::SESSION_TABLES;
-use crate::readers::context::{Context, Scope};
+use crate::readers::context::{Context};
 use crate::readers::definitions::Definitions;
 use crate::readers::digest::Digests;
 use crate::readers::redact::Dialect;
@@ -76,13 +77,13 @@ impl Collectors {
             error_log: ErrorLog::default(),
             errors: Errors::default(),
             plans: Plans::default(),
-            process_list: ProcessList::new(context.options().compatibility.is_some()),
+            process_list: ProcessList::new(context.spec().compatibility.is_some()),
             row_locks: RowLocks::default(),
             samples: Samples::default(),
             settings: settings::Described::default(),
             slow: SlowQueries::new(spec, program),
             summary: Summary::default(),
-            status: Status::new(context.options().collector_user()),
+            status: Status::new(context.spec().collector_user()),
             tidb: tidb::Tidb::new(spec, program, context.clone()),
             transactions: Transactions::default(),
             context,
@@ -178,7 +179,7 @@ impl Collectors {
 
     fn process(&self, session: &Session) -> ProcessFacts {
         // Any server may answer for a cluster, so a change of the process is not a restart.
-        if self.context.options().scope == Some(Scope::Cluster) {
+        if self.context.spec().scope == Some(Scope::Cluster) {
             return ProcessFacts::default();
         }
         let Session { conn, server, .. } = session;
@@ -192,7 +193,7 @@ impl Collectors {
     }
 
     fn is_local(&self, session: &Session) -> bool {
-        session.server.provider.is_none() && self.context.options().is_local(&self.spec)
+        session.server.provider.is_none() && self.spec.is_local()
     }
 
     async fn read_table(
@@ -272,7 +273,7 @@ impl Collectors {
             "wait_events" => workload::wait_events(parts.conn, parts.server.flavor).await?,
             "io_stats" => rows(parts.conn, workload::IO_STATS).await?,
             table if catalog::TABLES.contains(&table) => {
-                self.catalog.read(parts, self.context.options(), self.spec.rows_max + 1).await?
+                self.catalog.read(parts, self.context.spec(), self.spec.rows_max + 1).await?
             }
             _ => return Ok(None),
         }))
@@ -305,7 +306,7 @@ impl Collectors {
 
     fn add(&self, table: &str, mut found: Vec<Named>, reading: &mut Reading) {
         if OBJECT_TABLES.contains(&table) {
-            found.retain(|row| !text_ref(row, "schema_name").is_some_and(|name| self.context.options().excludes(name)));
+            found.retain(|row| !text_ref(row, "schema_name").is_some_and(|name| self.context.spec().excludes(name)));
         }
         reading.add(current::table(table).expect("a built-in table"), found, Dialect::MySql, &self.spec);
     }
@@ -333,7 +334,7 @@ impl Collectors {
             Flavor::Tidb => self.tidb.active_sessions(conn).await?,
             _ => sessions::active(conn, server, &mut self.applications, &self.transactions.waiters).await?,
         };
-        if self.context.options().plans && server.flavor != Flavor::Tidb {
+        if self.context.spec().plans && server.flavor != Flavor::Tidb {
             self.plans.offer_running(&active, &mut self.digests);
         }
         self.samples.add(&active, Dialect::MySql, self.spec.rows_max, Instant::now());

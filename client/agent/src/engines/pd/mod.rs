@@ -53,10 +53,6 @@ const MIB: u64 = 1024 * 1024;
 pub(super) struct PdEngine;
 
 impl Engine for PdEngine {
-    fn name(&self) -> &'static str {
-        "pd"
-    }
-
     fn kind(&self) -> Kind {
         Kind::Pd
     }

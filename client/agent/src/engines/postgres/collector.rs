@@ -10,11 +10,12 @@ use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::wire::Collector;
 use unum_sdk::{DataType, DiagnosticCode};
 
+use crate::source::Account;
 use super::cancel::cancel;
 use super::login::Login;
 use super::session::Session;
 use crate::readers::collector::{
-    Account, Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, logging_in, querying, within,
+    Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, logging_in, querying, within,
 };
 use crate::readers::redact::{Dialect, without_literals};
 use crate::readers::rows::text;

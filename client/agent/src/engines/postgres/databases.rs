@@ -9,11 +9,11 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Error;
 
+use crate::source::Release;
 use super::gaps::Gap;
 use super::quoting::identifier;
 use super::session::{APPLICATION, OpenError, Server, Session};
 use super::{Postgres, queries, workload};
-use crate::readers::context::Release;
 use crate::readers::definitions::{self, Definitions};
 use crate::readers::rows::{Named, number, text, text_ref};
 use crate::source::{Missing, Reading};
@@ -235,7 +235,7 @@ async fn connected(session: &Session) -> Result<BTreeSet<String>, Error> {
 
 impl Postgres {
     pub(super) fn is_excluded(&self, database: &str) -> bool {
-        PROVIDER_DATABASES.contains(&database) || self.context.options().excludes(database)
+        PROVIDER_DATABASES.contains(&database) || self.context.spec().excludes(database)
     }
 
     /// The databases that are not excluded.
@@ -249,7 +249,7 @@ impl Postgres {
 
     /// The highest-ranking rows of one of the [`TABLES`] in the session's database. `limit` applies to each query.
     async fn top_rows(&self, session: &Session, table: &str, limit: Duration) -> Result<Vec<Named>, Error> {
-        let (is_0_2, most) = (self.context.options().compatibility == Some(Release::V0_2), self.spec.rows_max + 1);
+        let (is_0_2, most) = (self.context.spec().compatibility == Some(Release::V0_2), self.spec.rows_max + 1);
         let selects = match table {
             "table_sizes" => vec![queries::table_sizes(is_0_2, most)],
             "table_activity" => vec![workload::table_activity(session.server.number, most)],

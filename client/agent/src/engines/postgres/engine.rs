@@ -8,14 +8,15 @@ use unum_host::Program;
 use unum_proto::wire::Collector;
 use url::Url;
 
+use crate::source::Account;
 use super::grants::PRELOAD_NOTE;
 use super::quoting::connect_command;
 use super::{Postgres, collector, log, message_files, remedies};
 use crate::config::file::Format;
 use crate::engines::address::{parameter, port};
 use crate::engines::{Conventions, Database, Engine};
-use crate::readers::collector::{Account, Answer, Failure};
-use crate::readers::context::{Context, Options};
+use crate::readers::collector::{Answer, Failure};
+use crate::readers::context::Context;
 use crate::readers::kill::Sessions;
 use crate::readers::logs::Logging;
 use crate::readers::redact::Dialect;
@@ -56,10 +57,6 @@ pub(in crate::engines) struct PostgresEngine;
 
 #[async_trait]
 impl Engine for PostgresEngine {
-    fn name(&self) -> &'static str {
-        "postgres"
-    }
-
     fn kind(&self) -> Kind {
         Kind::Postgres
     }
@@ -91,12 +88,12 @@ impl Engine for PostgresEngine {
         Some(&Self)
     }
 
-    fn accounts(&self, spec: &SourceSpec, options: &Options, program: &Program) -> Result<Box<dyn Accounts>, String> {
-        Ok(Box::new(Postgres::new(spec, program, Context::new(spec, options.clone(), &LOGGING))?))
+    fn accounts(&self, spec: &SourceSpec, program: &Program) -> Result<Box<dyn Accounts>, String> {
+        Ok(Box::new(Postgres::new(spec, program, Context::new(spec, None, &LOGGING))?))
     }
 
     fn sessions(&self, spec: &SourceSpec, program: &Program) -> Result<Option<Box<dyn Sessions>>, String> {
-        Ok(Some(Box::new(Postgres::new(spec, program, Context::new(spec, Options::default(), &LOGGING))?)))
+        Ok(Some(Box::new(Postgres::new(spec, program, Context::new(spec, None, &LOGGING))?)))
     }
 
     async fn collect(

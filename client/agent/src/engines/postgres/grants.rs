@@ -247,7 +247,7 @@ impl Accounts for Postgres {
 
     async fn configure(&self, _user: &str) -> Result<Configured, SourceError> {
         let session = self.open(None).await?;
-        let configured = preload_statistics(&session, self.spec.is_local()).await;
+        let configured = preload_statistics(&session, self.spec.has_local_url()).await;
         session.close().await;
         configured
     }

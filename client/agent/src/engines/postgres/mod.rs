@@ -140,7 +140,7 @@ impl Postgres {
     }
 
     async fn open(&self, database: Option<&str>) -> Result<Session, OpenError> {
-        self.login.open(database, &self.context.options().search_path).await
+        self.login.open(database, &self.context.spec().search_path).await
     }
 
     /// Replaces a connection that the server has closed.
@@ -172,7 +172,7 @@ impl Postgres {
 
     /// A managed server on a local address is behind a proxy.
     fn is_local(&self, server: &Server) -> bool {
-        self.context.options().is_local(&self.spec) && !server.is_managed
+        self.spec.is_local() && !server.is_managed
     }
 
     /// Returns the tables that still need the rows of other databases.

@@ -179,7 +179,7 @@ impl Postgres {
                 return Ok(());
             }
         };
-        let collector_user = self.context.options().collector_user();
+        let collector_user = self.context.spec().collector_user();
         let (table, gap) =
             memory.summary.read(session, &extension, &mut memory.failures, &self.spec, collector_user).await?;
         self.report(gap, reading);

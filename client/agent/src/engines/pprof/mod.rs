@@ -29,12 +29,8 @@ const WAIT_MIN: Duration = Duration::from_secs(2);
 pub(super) struct PprofEngine;
 
 impl Engine for PprofEngine {
-    fn name(&self) -> &'static str {
-        "pprof"
-    }
-
     fn kind(&self) -> Kind {
-        Kind::Prometheus
+        Kind::Pprof
     }
 
     fn keys(&self) -> &'static [&'static str] {
@@ -43,10 +39,6 @@ impl Engine for PprofEngine {
 
     fn open(&self, spec: &SourceSpec, _program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
         Ok(Box::new(Pprof::new(spec, context)?))
-    }
-
-    fn tables(&self) -> &'static [&'static str] {
-        &[TABLE]
     }
 
     fn profiles_memory_for(&self, other: &dyn Engine) -> bool {

@@ -16,10 +16,6 @@ use crate::source::{Kind, Reading, SetOutcome, Source, SourceError, SourceSpec, 
 pub(super) struct PrometheusEngine;
 
 impl Engine for PrometheusEngine {
-    fn name(&self) -> &'static str {
-        "prometheus"
-    }
-
     fn kind(&self) -> Kind {
         Kind::Prometheus
     }

@@ -10,7 +10,7 @@ use crate::config::file::Format;
 use crate::engines::address::has_inline_password;
 use crate::engines::remedies::{CA_AS_SERVER, PASSWORD_AS_USER, is_rejected_login, mentions};
 use crate::engines::{Conventions, Database, Engine};
-use crate::readers::context::{Context, Options};
+use crate::readers::context::Context;
 use crate::readers::kill::Sessions;
 use crate::readers::logs::Logging;
 use crate::readers::redact::Dialect;
@@ -57,10 +57,6 @@ pub(super) fn message_files(reported: Option<PathBuf>) -> Vec<PathBuf> {
 pub(in crate::engines) struct RedisEngine;
 
 impl Engine for RedisEngine {
-    fn name(&self) -> &'static str {
-        "redis"
-    }
-
     fn kind(&self) -> Kind {
         Kind::Redis
     }
@@ -81,12 +77,12 @@ impl Engine for RedisEngine {
         Some(&Self)
     }
 
-    fn accounts(&self, spec: &SourceSpec, options: &Options, program: &Program) -> Result<Box<dyn Accounts>, String> {
-        Ok(Box::new(Redis::new(spec, program, Context::new(spec, options.clone(), &LOGGING))?))
+    fn accounts(&self, spec: &SourceSpec, program: &Program) -> Result<Box<dyn Accounts>, String> {
+        Ok(Box::new(Redis::new(spec, program, Context::new(spec, None, &LOGGING))?))
     }
 
     fn sessions(&self, spec: &SourceSpec, program: &Program) -> Result<Option<Box<dyn Sessions>>, String> {
-        Ok(Some(Box::new(Redis::new(spec, program, Context::new(spec, Options::default(), &LOGGING))?)))
+        Ok(Some(Box::new(Redis::new(spec, program, Context::new(spec, None, &LOGGING))?)))
     }
 }
 

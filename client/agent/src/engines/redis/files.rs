@@ -10,7 +10,7 @@ use super::Redis;
 use super::settings::bytes;
 use crate::config::file::{Format, redis_directives, redis_name, redis_quoted};
 use crate::engines::rehearsal::StartOption;
-use crate::readers::metrics::matches;
+use crate::source::wildcard::matches;
 
 pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
@@ -34,7 +34,7 @@ impl Files {
         if reported == Some("") {
             return Some(Self::default());
         }
-        let is_local = source.context.options().is_local(&source.spec);
+        let is_local = source.spec.is_local();
         let paths = [reported.filter(|_| is_local).map(PathBuf::from), source.spec.config_file.clone()];
         let read = move || paths.iter().flatten().find_map(|path| Self::load(path));
         source.context.read_files(read).await.flatten()

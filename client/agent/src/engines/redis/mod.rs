@@ -183,7 +183,7 @@ impl Source for Redis {
             *self.memory.lock().await = Memory::new(Clients::new(&info));
         }
         let mut reading = Reading { version: info.version(), ..Reading::default() };
-        if self.context.options().is_local(&self.spec) {
+        if self.spec.is_local() {
             let name = if info.get("valkey_version").is_some() { "valkey" } else { "redis" };
             let pid = info.get("process_id").and_then(|pid| pid.parse().ok());
             reading.process = ProcessFacts {

@@ -17,7 +17,7 @@ pub(super) async fn test(
     changes: &[Changed],
     options: [Option<Vec<StartOption>>; 2],
 ) -> Result<NextStart, String> {
-    if !source.context.options().is_local(&source.spec) {
+    if !source.spec.is_local() {
         return Err("the server is on another host".into());
     }
     let [Some(before), Some(next)] = options else {

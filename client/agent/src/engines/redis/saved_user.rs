@@ -50,7 +50,7 @@ fn server_user(source: &Redis, pid: u32) -> Option<SystemUser> {
     // A container's paths and users are not this host's.
     let is_contained = process_status(pid, "NSpid").is_ok_and(|ids| ids.split_whitespace().count() > 1);
     let is_redis = units::runs(pid, &["redis-server", "valkey-server"]);
-    (source.spec.is_local() && is_redis && has_address && !is_contained).then_some(user)
+    (source.spec.has_local_url() && is_redis && has_address && !is_contained).then_some(user)
 }
 
 /// Returns whether the file changed.

@@ -101,12 +101,12 @@ impl Redis {
         info: &Info<'_>,
     ) -> Result<Result<(), Missing>, RedisError> {
         let missing = |why: &str, remedy: &str| Ok(Err(Missing::new("database_log", why, remedy)));
-        let is_local = self.context.options().is_local(&self.spec);
+        let is_local = self.spec.is_local();
         if let Some(program) = info.get("executable").filter(|_| is_local) {
             let program = Some(program.into());
             self.context.load_messages(move || message_files(program)).await;
         }
-        if self.context.options().names_log() {
+        if self.context.spec().names_log() {
             return Ok(Ok(()));
         }
         if !is_local {

@@ -26,10 +26,6 @@ const KEYS: &[&str] = &["table", "command", "path", "format", "rows", "pattern",
 pub(super) struct CommandEngine;
 
 impl Engine for CommandEngine {
-    fn name(&self) -> &'static str {
-        "command"
-    }
-
     fn kind(&self) -> Kind {
         Kind::Command
     }
@@ -39,7 +35,7 @@ impl Engine for CommandEngine {
     }
 
     fn open(&self, spec: &SourceSpec, program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
-        Ok(Box::new(TextSource::new(spec, program, context.options().schema.clone())?))
+        Ok(Box::new(TextSource::new(spec, program, context.spec().schema.clone())?))
     }
 
     fn timeout_remedy(&self) -> Option<&'static str> {
@@ -51,10 +47,6 @@ impl Engine for CommandEngine {
 pub(super) struct FileEngine;
 
 impl Engine for FileEngine {
-    fn name(&self) -> &'static str {
-        "file"
-    }
-
     fn kind(&self) -> Kind {
         Kind::File
     }
@@ -64,7 +56,7 @@ impl Engine for FileEngine {
     }
 
     fn open(&self, spec: &SourceSpec, program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
-        Ok(Box::new(TextSource::new(spec, program, context.options().schema.clone())?))
+        Ok(Box::new(TextSource::new(spec, program, context.spec().schema.clone())?))
     }
 
     fn timeout_remedy(&self) -> Option<&'static str> {

@@ -50,10 +50,6 @@ const FORM_FIELDS: [(&str, &str); 5] = [
 pub(super) struct TidbEngine;
 
 impl Engine for TidbEngine {
-    fn name(&self) -> &'static str {
-        "tidb"
-    }
-
     fn kind(&self) -> Kind {
         Kind::Tidb
     }

@@ -34,10 +34,6 @@ const USUAL: &[&str] = &[
 pub(super) struct TikvEngine;
 
 impl Engine for TikvEngine {
-    fn name(&self) -> &'static str {
-        "tikv"
-    }
-
     fn kind(&self) -> Kind {
         Kind::Tikv
     }

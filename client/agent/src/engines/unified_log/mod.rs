@@ -110,7 +110,7 @@ impl ServerLog {
     /// Follows a configured log at once, since the server may be down.
     pub(super) fn new(spec: &SourceSpec, context: Context) -> Self {
         context.follow_configured(&FORMAT);
-        Self { is_local: context.options().is_local(spec), context, file: Mutex::default() }
+        Self { is_local: spec.is_local(), context, file: Mutex::default() }
     }
 
     pub(super) fn locate(&self, config: &Json) {
@@ -127,7 +127,7 @@ impl ServerLog {
 /// Follows the source's configured log or else the server's local file, or reports that there is neither.
 pub(super) fn follow(context: &Context, local_file: Option<PathBuf>, reading: &mut Reading) {
     let missing = Missing::new(LOG.name, "no log file is known on this host", "run the agent there, and set error_log");
-    match context.options().log_location(&FORMAT).or(local_file.map(|path| Location::of(path, &FORMAT))) {
+    match context.spec().log_location(&FORMAT).or(local_file.map(|path| Location::of(path, &FORMAT))) {
         Some(location) => context.follow_log(Log::new(location, &FORMAT)),
         None if context.is_requested(LOG.name) => reading.missing.push(missing),
         None => context.unavailable(missing),

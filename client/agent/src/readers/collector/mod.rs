@@ -26,14 +26,6 @@ pub(crate) const SERVER_GRACE: Duration = Duration::from_millis(500);
 /// The time limit of cancelling a query, and of logging out.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The `collector` key of a source.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Account {
-    pub user: String,
-    pub password: Option<Secret>,
-}
-
 /// Why a run has no result.
 #[derive(Debug)]
 pub(crate) struct Failure {

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use unum_host::Program;
 use unum_proto::schemas::evidence::LOG;
 
-use super::{Context, Options, run_blocking};
+use crate::source::SourceSpec;
+use super::{Context, run_blocking};
 use crate::readers::logs::{Location, Log, LogFormat, LogReader, Saved};
 use crate::source::{Missing, now_us};
 
@@ -37,7 +38,7 @@ pub(super) struct Following {
     has_failed_to_save: bool,
 }
 
-impl Options {
+impl SourceSpec {
     /// Whether the configuration specifies where the log is.
     pub(crate) fn names_log(&self) -> bool {
         self.error_log.is_some() || self.journal_unit.is_some()
@@ -52,7 +53,7 @@ impl Options {
 impl Context {
     /// Follows `error_log` or `journal_unit`, if one is set, even if the database never answers.
     pub(crate) fn follow_configured(&self, format: &'static LogFormat) {
-        self.state().logs.configured = self.options().log_location(format).map(|location| Log::new(location, format));
+        self.state().logs.configured = self.spec().log_location(format).map(|location| Log::new(location, format));
     }
 
     /// Follows the log file or directory that the server named.
@@ -140,7 +141,7 @@ impl Context {
     }
 
     async fn load(&self) -> Option<Saved> {
-        let directory = self.options().state_dir.clone()?;
+        let directory = self.0.state_dir.clone()?;
         let loaded = run_blocking(&self.0.using_state_dir, move || Saved::load(&directory)).await;
         match loaded.unwrap_or_else(|| Err("timed out".to_owned())) {
             Ok(saved) => saved.filter(|saved| saved.owner == self.0.log_owner),
@@ -153,7 +154,7 @@ impl Context {
 
     async fn save(&self, progress: Saved, following: &mut Following) {
         let is_changed = following.saved.as_ref() != Some(&progress);
-        let Some(directory) = self.options().state_dir.clone().filter(|_| is_changed) else { return };
+        let Some(directory) = self.0.state_dir.clone().filter(|_| is_changed) else { return };
         let stored = run_blocking(&self.0.using_state_dir, move || progress.store(&directory).map(|()| progress)).await;
         match stored.unwrap_or_else(|| Err("timed out".to_owned())) {
             Ok(progress) => (following.saved, following.has_failed_to_save) = (Some(progress), false),

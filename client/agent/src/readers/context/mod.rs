@@ -27,68 +27,6 @@ const FILES_TIMEOUT: Duration = Duration::from_secs(3);
 /// After a poll, the log is read for up to half of the source's interval, or for this time if that is longer.
 const LOG_TIME_MIN: Duration = Duration::from_secs(2);
 
-/// Source options that cannot be added to [`SourceSpec`], because that struct is already part of the released API.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Options {
-    /// The database's log file, or a directory of them.
-    pub error_log: Option<PathBuf>,
-    /// Whether to collect execution plans.
-    pub plans: bool,
-    /// The declared columns of a command or file source.
-    pub schema: Option<Columns>,
-    pub scope: Option<Scope>,
-    /// Patterns of the PostgreSQL databases to which the agent does not connect.
-    pub exclude_databases: Vec<String>,
-    /// Overrides whether the database runs on this host, for misleading addresses such as that of a tunnel.
-    pub local: Option<bool>,
-    /// An earlier release whose rows the source publishes in PostgreSQL's `table_sizes` and `sequence_usage`, and in
-    /// MariaDB's `processlist`.
-    pub compatibility: Option<Release>,
-    /// The trusted PostgreSQL schemas in which the agent's queries look up names. Empty means only `pg_catalog`.
-    pub search_path: Vec<String>,
-    /// The server time that the source's collectors may use, in percent of one core.
-    pub cost_budget: Option<f64>,
-    /// Whether to redact log messages. Defaults to the source's `redact`.
-    pub redact_logs: Option<bool>,
-    /// A directory that only this source uses. It may not exist yet.
-    pub state_dir: Option<PathBuf>,
-    /// The systemd unit whose journal holds the database's log.
-    pub journal_unit: Option<String>,
-    /// The account that runs the queries of `CREATE COLLECTOR`. Without it, none run.
-    pub collector: Option<super::collector::Account>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-pub(crate) enum Release {
-    #[serde(rename = "0.2")]
-    V0_2,
-    #[serde(rename = "0.3")]
-    V0_3,
-}
-
-impl Options {
-    /// Whether the database's processes and files are on this host.
-    pub(crate) fn is_local(&self, spec: &SourceSpec) -> bool {
-        self.local.unwrap_or_else(|| spec.is_local())
-    }
-
-    pub(crate) fn collector_user(&self) -> Option<&str> {
-        self.collector.as_ref().map(|account| account.user.as_str())
-    }
-
-    pub(crate) fn excludes(&self, database: &str) -> bool {
-        self.exclude_databases.iter().any(|pattern| super::metrics::matches(pattern, database))
-    }
-}
-
-/// Whether a source describes one member of a TiDB cluster or the whole cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Scope {
-    Server,
-    Cluster,
-}
-
 /// The finished part of a poll. It survives the poll's cancellation.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
@@ -108,9 +46,9 @@ pub(crate) struct Context(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     logging: &'static Logging,
-    options: Options,
-    /// The source's `tables` option.
-    named: Vec<String>,
+    spec: SourceSpec,
+    /// A directory that only this source uses. It may not exist yet.
+    state_dir: Option<PathBuf>,
     state: Mutex<State>,
     servers: Servers,
     following: tokio::sync::Mutex<Following>,
@@ -157,10 +95,10 @@ async fn run_blocking<T: Send + 'static>(
 
 /// The methods that a source calls.
 impl Context {
-    pub(crate) fn new(spec: &SourceSpec, options: Options, logging: &'static Logging) -> Self {
-        let mut evidence = Evidence::new(spec, logging.dialect, options.plans);
-        evidence.redacts_logs = options.redact_logs.unwrap_or(spec.redact);
-        evidence.collector_user = options.collector_user().map(str::to_owned);
+    pub(crate) fn new(spec: &SourceSpec, state_dir: Option<PathBuf>, logging: &'static Logging) -> Self {
+        let mut evidence = Evidence::new(spec, logging.dialect, spec.plans);
+        evidence.redacts_logs = spec.redact_logs.unwrap_or(spec.redact);
+        evidence.collector_user = spec.collector_user().map(str::to_owned);
         let state = Mutex::new(State {
             progress: Progress::default(),
             evidence,
@@ -171,12 +109,11 @@ impl Context {
             unavailable: BTreeMap::new(),
             periods: BTreeMap::new(),
         });
-        let named = spec.tables.clone().unwrap_or_default();
-        let log_owner = format!("{:?}", (spec.address(), options.local, &options.error_log, &options.journal_unit));
+        let log_owner = format!("{:?}", (spec.address(), spec.local, &spec.error_log, &spec.journal_unit));
         Self(Arc::new(Shared {
             logging,
-            options,
-            named,
+            spec: spec.clone(),
+            state_dir,
             state,
             servers: Servers::default(),
             following: tokio::sync::Mutex::default(),
@@ -192,8 +129,8 @@ impl Context {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn options(&self) -> &Options {
-        &self.0.options
+    pub(crate) fn spec(&self) -> &SourceSpec {
+        &self.0.spec
     }
 
     /// The servers that have answered at the source's address.
@@ -203,9 +140,9 @@ impl Context {
 
     /// Whether the configuration asks for this table explicitly.
     pub(crate) fn is_requested(&self, table: &str) -> bool {
-        self.0.named.iter().any(|name| name == table)
-            || (table == PLANS.name && self.options().plans)
-            || ([LOG.name, ERRORS.name].contains(&table) && self.options().names_log())
+        self.0.spec.tables.iter().flatten().any(|name| name == table)
+            || (table == PLANS.name && self.spec().plans)
+            || ([LOG.name, ERRORS.name].contains(&table) && self.spec().names_log())
     }
 
     /// Records that the poll is starting to read `table`, and moves the finished tables from `reading` to the runtime,
@@ -363,7 +300,7 @@ impl Context {
                 // The server may have stopped writing to a file that was found earlier.
                 let lost =
                     self.unavailable_data().iter().chain(&reading.missing).find(|gap| gap.table == LOG.name).cloned();
-                let (is_read, problem) = match lost.filter(|_| !self.options().names_log()) {
+                let (is_read, problem) = match lost.filter(|_| !self.spec().names_log()) {
                     Some(lost) => (false, Some(lost)),
                     None => self.read_log(program, log).await,
                 };

@@ -11,13 +11,14 @@ use tokio_util::sync::CancellationToken;
 use unum_proto::wire::{Collector, CollectorSet};
 use unum_sdk::DiagnosticCode;
 
+use crate::source::Account;
 use self::schedule::{Run, Schedule};
 use super::feed::Feeder;
 use super::poll::Numbered;
 use super::push_loop::Node;
 use super::update::{FeedUpdate, Outage};
 use crate::engines::Engine;
-use crate::readers::collector::{Account, Answer, Failure};
+use crate::readers::collector::{Answer, Failure};
 use crate::readers::context::Context;
 use crate::source::{SourceSpec, now_us};
 
@@ -26,7 +27,7 @@ const PUSH_PAUSE: Duration = Duration::from_secs(1);
 
 /// Follows the node's collectors once the agent holds its lease. Without the opt-in, it does not even ask for them.
 pub(super) fn start(node: &mut Node, sources: &[Numbered]) {
-    let opted_in = sources.iter().find_map(|source| Some((source, source.context.options().collector.clone()?)));
+    let opted_in = sources.iter().find_map(|source| Some((source, source.spec.collector.clone()?)));
     let Some((Numbered { engine, spec, context, .. }, account)) = opted_in else { return };
     let runner = Runner {
         engine: *engine,

@@ -6,9 +6,8 @@ use unum_sdk::{NodeKey, Table};
 
 use super::*;
 use crate::readers::budget::Budget;
-use crate::readers::context::{Context, Options};
+use crate::readers::context::Context;
 use crate::runtime::feed::{RefreshTrigger, feeds};
-use crate::runtime::masked_settings::MaskedSettings;
 use crate::source::{Kind, SetOutcome, Source, SourceError, SourceSpec};
 
 /// Panics at `replication`, and hangs at `status` after its first read.
@@ -39,7 +38,7 @@ fn faulty(tables: [&str; 3]) -> Numbered {
     let (interval, timeout) = (Duration::from_millis(100), Duration::from_secs(3));
     let spec = SourceSpec { interval, timeout, ..SourceSpec::new(Kind::Postgres) };
     let engine = crate::engines::of(spec.kind);
-    let context = Context::new(&spec, Options::default(), engine.logging());
+    let context = Context::new(&spec, None, engine.logging());
     Numbered {
         number: 0,
         node: NodeKey::parse("db", "1").unwrap(),
@@ -47,12 +46,10 @@ fn faulty(tables: [&str; 3]) -> Numbered {
         source: Arc::new(Faulty(context.clone(), AtomicUsize::new(0))),
         wanted: TableSelection::of(spec.kind, Some(&tables.map(String::from))).unwrap(),
         budget: Arc::new(Budget::new(None, &spec)),
-        allow_kill: false,
         engine,
         spec,
         context,
         program: Program::at("unused"),
-        mask_settings: MaskedSettings::default(),
     }
 }
 

@@ -8,7 +8,6 @@ use unum_sdk::Error;
 
 use super::{Addition, Environment, SHELL_QUOTING, entry_without_password};
 use crate::engines::remedies;
-use crate::readers::context::Options;
 use crate::runtime::check::SCRIPT_TIMEOUT;
 use crate::setup::administrator::{ADMIN_PASSWORD_VARIABLE, Access, Admin, Administrator, PasswordFacts, Request};
 use crate::source::grants::{Script, random_bytes};
@@ -91,18 +90,16 @@ impl Addition<'_> {
     pub(super) async fn grant(
         &self,
         (spec, password): (&SourceSpec, Option<String>),
-        options: &Options,
-        allow_kill: bool,
         admin: Option<&Admin<'_>>,
     ) -> Result<Script, Error> {
         let Environment { note, program, .. } = self.environment;
-        let account = self.explained(spec, self.target.database.accounts(spec, options, program)).await?;
+        let account = self.explained(spec, self.target.database.accounts(spec, program)).await?;
         self.explained(spec, within(spec.timeout, account.log_in()).await).await?;
-        let capabilities = Vec::from_iter(allow_kill.then_some(Capability::Kill));
+        let capabilities = Vec::from_iter(spec.allow_kill.then_some(Capability::Kill));
         let missing = async || self.explained(spec, within(SCRIPT_TIMEOUT, account.missing(&capabilities)).await).await;
         let script = missing().await?;
         let Some(admin) = admin.filter(|_| script.has_work_for_admin()) else { return Ok(script) };
-        let exclude_databases = options.exclude_databases.clone();
+        let (exclude_databases, allow_kill) = (spec.exclude_databases.clone(), spec.allow_kill);
         let request = Request::Grant { access: Access::of(spec), password, exclude_databases, allow_kill };
         if let Err(why) = admin.ask::<()>(request).await {
             note(&format!("warning: {why}"))?;

@@ -189,26 +189,26 @@ impl Addition<'_> {
 
         let source = &mut node.sources[0];
         let own_file = file.directory().join(self.password_name());
-        let external = source.spec.password.clone().filter(|secret| *secret != Secret::File(own_file.clone()));
-        let may_save = external.is_none() && (existing.is_none() || source.spec.password.is_some());
+        let external = source.password.clone().filter(|secret| *secret != Secret::File(own_file.clone()));
+        let may_save = external.is_none() && (existing.is_none() || source.password.is_some());
         if external.is_some() && variable(PASSWORD_VARIABLE)?.is_some() {
             note(&format!("warning: the configured password overrides {PASSWORD_VARIABLE}; unset the variable"))?;
         }
         let mut password = match (external, variable(PASSWORD_VARIABLE)?) {
             (Some(secret), _) => {
                 let secret = self.configured_password.get_or_init(|| secret).clone();
-                Some(self.explained(&source.spec, secret.now().await).await?)
+                Some(self.explained(source, secret.now().await).await?)
             }
             (None, None) if may_save && own_file.exists() => {
                 note(&format!("Using the password in {}; {PASSWORD_VARIABLE} overrides it.", own_file.display()))?;
-                Some(self.explained(&source.spec, Secret::File(own_file.clone()).now().await).await?)
+                Some(self.explained(source, Secret::File(own_file.clone()).now().await).await?)
             }
             (None, Some(_)) if !may_save => return Err(entry_without_password()),
             (None, password) => password,
         };
         let admin = self.admin().await?;
         if let Some(admin) = self.args.admin.as_deref().zip(admin.as_ref()) {
-            self.ensure_account(admin, &source.spec, &mut password, may_save).await?;
+            self.ensure_account(admin, source, &mut password, may_save).await?;
         }
         if password.is_none() && may_save {
             password = match &admin {
@@ -216,14 +216,14 @@ impl Addition<'_> {
                 None => (self.environment.prompt)(self.target.shown_user())?,
             };
         }
-        source.spec = login(&self.target, &source.spec, &self.target.user, password.as_deref()).ok_or_else(|| {
+        *source = login(&self.target, source, &self.target.user, password.as_deref()).ok_or_else(|| {
             Error::Refused(match self.target.user_may_be_password() {
                 true => format!("no password was given; set {PASSWORD_VARIABLE}. {}", remedies::PASSWORD_AS_USER),
                 false => format!("the user {} needs a password; set {PASSWORD_VARIABLE}", self.target.user),
             })
         })?;
         let mut script =
-            self.grant((&source.spec, password.clone()), &source.options, source.allow_kill, admin.as_ref()).await?;
+            self.grant((source, password.clone()), admin.as_ref()).await?;
 
         let source = node.numbered(Some(program)).map_err(Error::Refused)?.remove(0);
         let (version, mut gaps) = match check::read_partly(&source).await {
@@ -263,7 +263,7 @@ impl Addition<'_> {
         if self.args.allow_collectors {
             let (saved, url) =
                 (file.find(&existing.as_ref().map_or(id, name))?, self.target.url(&self.target.user, None));
-            let number = saved.sources.iter().position(|source| source.spec.url.as_ref() == Some(&url));
+            let number = saved.sources.iter().position(|source| source.url.as_ref() == Some(&url));
             let number = number.ok_or_else(|| file.error("the file has changed; try again"))?;
             collectors::allow(file, (&saved, number), admin.as_ref(), *note).await?;
             collectors::review(&file.find(&name(&saved))?, number, program, *note).await?;
@@ -280,7 +280,7 @@ impl Addition<'_> {
         let (server, instance) = (target.short_host(), target.instance());
         let spec = SourceSpec { url: Some(target.url(&target.user, None)), ..target.default_spec() };
         let key = match key(&server, &instance) {
-            _ if spec.is_local() => key(&environment.host, &instance),
+            _ if spec.has_local_url() => key(&environment.host, &instance),
             Ok(key) if (environment.authorize)(&key).is_ok() => Ok(key),
             _ => key(&environment.host, &format!("{server}_{instance}")),
         };
@@ -327,9 +327,9 @@ impl Addition<'_> {
         };
         let compared = node.sources.iter().map(|old| {
             let keys = [
-                (old.spec.url != new.spec.url, "url (and password, for another user)"),
-                (args.tls_ca.is_some() && old.spec.tls.ca != new.spec.tls.ca, "tls.ca"),
-                (args.password_file.is_some() && old.spec.password != new.spec.password, "password"),
+                (old.url != new.url, "url (and password, for another user)"),
+                (args.tls_ca.is_some() && old.tls.ca != new.tls.ca, "tls.ca"),
+                (args.password_file.is_some() && old.password != new.password, "password"),
                 (args.id.is_some() && node.id != requested.id, "id"),
                 (args.node_type.is_some() && node.node_type != requested.node_type, "type"),
                 (!args.labels.is_empty() && node.labels != requested.labels, "labels"),

@@ -37,6 +37,7 @@ pub(super) fn classify(alarm: &Alarm) -> (&'static str, Verdict, &'static str) {
         "notifications_failing" => (OTHER, Warning, "run `unumd test-alert --config FILE` on that replica's host"),
         "notifications_differ" => (OTHER, Failed, "copy the alert settings to that replica and send it SIGHUP"),
         "rule_failing" | "rule_truncated" => (OTHER, Failed, "query inspection.rules, then fix or disable each rule"),
+        "guard_late" => (OTHER, Failed, "see docs/ROLLOUTS.md"),
         "rule_stalled" => (OTHER, Failed, "see docs/RULES.md#when-rules-run"),
         "clock_offset" => (OTHER, Failed, "synchronize the clocks of replicas and alert destinations with NTP"),
         "old_cluster_running" => {

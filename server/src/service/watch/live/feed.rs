@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unum_common::fault_injection::{SKIP_RUN, planted_by_name};
+use unum_common::fault_injection::{Bug, planted};
 use unum_sql::tables::tracking::{Changes, Effect, Inputs};
 
 use super::mailbox::{Position, Update};
@@ -81,7 +81,7 @@ impl Feed {
             None | Some(Effect::Nothing) => {}
             Some(Effect::Coverage) => self.run_by(now + COVERAGE_DELAY),
             // The next change would repair a single omission before a client sees it.
-            Some(Effect::Rows) if planted_by_name(SKIP_RUN) && (before.revision / 100).is_multiple_of(2) => {}
+            Some(Effect::Rows) if planted(Bug::SkipRun) && (before.revision / 100).is_multiple_of(2) => {}
             Some(Effect::Rows) => {
                 self.extend_to(before);
                 self.unchanged = None;

@@ -53,7 +53,7 @@ pub(super) async fn read(
         context.unavailable(too_many_tables(TABLE));
         BTreeMap::new()
     });
-    listings.retain(|database, _| !context.options().excludes(database));
+    listings.retain(|database, _| !context.spec().excludes(database));
     let grants: Vec<String> = timed(parts.conn.query("SHOW GRANTS")).await?;
     let hidden: Vec<String> = listings.keys().filter(|name| !sees_whole(name, &grants, flavor)).cloned().collect();
     if !hidden.is_empty() {
@@ -83,7 +83,7 @@ pub(super) async fn read(
     // With MySQL's partial revokes, a global grant has exceptions.
     let sees_all = has_any(&granted(&grants, "*.*"), sufficient_privileges(flavor))
         && !grants.iter().any(|grant| grant.starts_with("REVOKE"))
-        && context.options().exclude_databases.is_empty();
+        && context.spec().exclude_databases.is_empty();
     Ok(known.table(if flavor == Flavor::Mariadb { "mariadb" } else { "mysql" }, Some(sees_all), context))
 }
 

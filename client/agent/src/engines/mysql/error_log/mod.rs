@@ -57,7 +57,7 @@ impl ErrorLog {
                 self.unit = unit;
             }
         }
-        if context.options().names_log() {
+        if context.spec().names_log() {
             return Ok(());
         }
         // MySQL has this variable and the table from 8.0.22 on.
@@ -121,7 +121,7 @@ async fn follow_file(
     // A local port may be forwarded to a container or another host. The reported path could then be another server's
     // log on this host.
     let is_same_host = || sysinfo::System::host_name().is_ok_and(|own| text_ref(&paths, "host") == Some(&own));
-    let is_local = is_local && context.options().local.unwrap_or_else(is_same_host);
+    let is_local = is_local && context.spec().local.unwrap_or_else(is_same_host);
     if let Some(unit) = unit.filter(|_| is_local && matches!(file, "" | "stderr")) {
         context.follow_log(Log::new(Location::Journal(unit.to_owned()), &FORMAT));
         return Ok(());

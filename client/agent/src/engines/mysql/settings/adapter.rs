@@ -146,7 +146,7 @@ fn is_tls(flavor: Flavor, key: &str) -> bool {
 impl Connection<'_> {
     async fn start_options(&mut self) -> Result<Options, String> {
         let (Session { conn, server, .. }, Mysql { spec, context, .. }) = (&mut self.session, self.source);
-        if server.provider.is_some() || !context.options().is_local(spec) {
+        if server.provider.is_some() || !spec.is_local() {
             return Err("the server is on another host".into());
         }
         let (running, path) = (self.running.clone(), spec.config_file.clone());

@@ -135,7 +135,7 @@ impl Catalog {
         );
         let mut names: Vec<Name> = rows(conn, &sql).await?.iter().map(name_of).collect();
         self.is_truncated = names.len() > OBJECTS_MAX;
-        names.retain(|[database, _]| !context.options().excludes(database));
+        names.retain(|[database, _]| !context.spec().excludes(database));
         self.tables = names.iter().map(|name| (name.clone(), self.tables.remove(name).unwrap_or_default())).collect();
         names.sort_by_cached_key(|name| (self.tables[name].read_at, name.clone()));
         names.truncate(TABLES_PER_REFRESH);

@@ -42,7 +42,7 @@ pub(super) async fn list(conn: &mut Conn, spec: &SourceSpec) -> Result<Vec<Membe
         MEMBERS_MAX + 1
     );
     let found = rows(conn, &sql).await?;
-    let is_local = spec.is_local();
+    let is_local = spec.has_local_url();
     let members: Vec<_> = found.iter().filter_map(|row| member(row, is_local)).collect();
     if found.len() > MEMBERS_MAX {
         Err(format!("the cluster has over {MEMBERS_MAX} members; declare them as nodes of several agents").into())

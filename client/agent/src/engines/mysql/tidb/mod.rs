@@ -22,6 +22,7 @@ use mysql_async::{Conn, Error};
 use unum_host::Program;
 use unum_proto::schemas::current;
 
+use crate::source::Scope;
 use self::catalog::Catalog;
 use self::jobs::Jobs;
 use self::locks::Locks;
@@ -36,7 +37,7 @@ use self::summary::Summary;
 use self::views::Views;
 use super::session::{Session, error_text, is_refusal, rows};
 use crate::engines::unified_log;
-use crate::readers::context::{Context, Scope};
+use crate::readers::context::{Context};
 use crate::readers::rows::{Named, text_ref};
 use crate::readers::status::{Counters, Names, started_at_us};
 use crate::source::{Missing, Reading, SourceSpec, URGENT};
@@ -173,7 +174,7 @@ impl Tidb {
             self.check(session).await?;
         }
         let Session { conn, server, .. } = session;
-        let scope = self.context.options().scope;
+        let scope = self.context.spec().scope;
         match table {
             _ if !self.storage.is_available() && storage::tables().any(|name| name == table) => {
                 reading.missing.push(storage::missing(table))
@@ -257,7 +258,7 @@ impl Tidb {
     }
 
     async fn files(&mut self, conn: &mut Conn) -> Result<LocalFiles, Error> {
-        if self.run.files.is_none() && self.context.options().is_local(&self.spec) {
+        if self.run.files.is_none() && self.spec.is_local() {
             let found = match rows(conn, "SELECT @@hostname AS host, @@tidb_config AS config").await {
                 // Security enhanced mode hides both variables.
                 Err(error) if is_refusal(&error) => {

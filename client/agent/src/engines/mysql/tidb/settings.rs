@@ -6,8 +6,8 @@ use mysql_async::{Conn, Error};
 use unum_proto::model::config::SHARED_SETTING;
 use unum_sdk::config::ConfigEntry;
 
+use crate::source::Scope;
 use crate::engines::mysql::session::{Server, rows};
-use crate::readers::context::Scope;
 use crate::readers::rows::{Named, text, text_ref};
 use crate::source::{Persistence, Updated};
 

@@ -65,7 +65,7 @@ impl Summary {
             let user = text_ref(row, "sample_user").unwrap_or_default().replace('`', "``");
             let is_monitoring = account.starts_with(&format!("`{user}`@"))
                 && text_ref(row, "schema_name").unwrap_or_default() == conn.opts().db_name().unwrap_or_default();
-            if context.options().plans && !is_monitoring && self.windows.has_run(row) {
+            if context.spec().plans && !is_monitoring && self.windows.has_run(row) {
                 plans.extend(plan_of(row));
             }
             row.extend([("is_monitoring".into(), is_monitoring.into()), ("is_top_level".into(), true.into())]);

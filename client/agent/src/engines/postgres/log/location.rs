@@ -54,7 +54,7 @@ impl LogLocation {
         is_local: bool,
     ) -> Result<Option<Missing>, Error> {
         let missing = |why: &str, remedy: &str| Ok(Some(Missing::new(table, why, remedy)));
-        if !context.options().names_log() && !is_local {
+        if !context.spec().names_log() && !is_local {
             return missing("the server's log is not on this host", "set error_log to a copy that is kept current");
         }
         if self.read_at.is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL) {
@@ -64,7 +64,7 @@ impl LogLocation {
             self.inspect(session.server.pid, context, is_local).await;
         }
         let format = configured_format(context).unwrap_or_else(|| self.format());
-        let Some(location) = context.options().log_location(format).or_else(|| self.location(format)) else {
+        let Some(location) = context.spec().log_location(format).or_else(|| self.location(format)) else {
             return missing(
                 "the server's log file is unknown",
                 "set error_log or journal_unit, as with `unum database allow ID logs --error-log PATH`",
@@ -106,7 +106,7 @@ impl LogLocation {
             return;
         }
         let local = is_local.then_some(Local { backend_pid, locale });
-        if self.get("collector") == "off" && !context.options().names_log() {
+        if self.get("collector") == "off" && !context.spec().names_log() {
             let config_file = Path::new(self.get("config_file")).to_owned();
             let Some(found) = context.read_files(move || standard_error::find(backend_pid, &config_file)).await else {
                 return;
@@ -142,11 +142,11 @@ impl LogLocation {
 
 /// The format of the configured log, if it is known without the server.
 fn configured_format(context: &Context) -> Option<&'static LogFormat> {
-    match &context.options().error_log {
+    match &context.spec().error_log {
         Some(path) => {
             [&JSON, &CSV, &STDERR].into_iter().find(|format| path.to_string_lossy().ends_with(format.extension))
         }
-        None => context.options().journal_unit.as_ref().map(|_| &STDERR),
+        None => context.spec().journal_unit.as_ref().map(|_| &STDERR),
     }
 }
 

@@ -81,7 +81,7 @@ async fn parameters(session: &Session) -> Result<Parameters, Fault> {
 async fn open_shielded(source: &Postgres) -> Option<Session> {
     for known in [&SESSION_LIMITS[..], &SESSION_LIMITS[..1]] {
         let options: Vec<_> = known.iter().map(|name| format!("-c {name}=0")).collect();
-        match source.login.open_with(None, &source.context.options().search_path, &options.join(" ")).await {
+        match source.login.open_with(None, &source.context.spec().search_path, &options.join(" ")).await {
             Ok(session) => return Some(session),
             Err(why) => tracing::debug!(%why, "cannot open a session without time limits"),
         }
