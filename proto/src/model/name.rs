@@ -148,18 +148,12 @@ pub const RESERVED_TABLES: [&str; 13] = [
 pub const CLUSTER_PREFIX: &str = "cluster_";
 
 impl TableName {
-    /// Parses a name in a push. The error is part of the push's content hash at feature level 1, so its wording is
-    /// fixed.
-    pub(super) fn of_push(text: &str) -> Result<Self, Invalid> {
-        Self::unreserved(text, "the catalog's own", "push under another name, not")
-    }
-
-    fn unreserved(text: &str, cause: &str, remedy: &str) -> Result<Self, Invalid> {
+    fn unreserved(text: &str) -> Result<Self, Invalid> {
         let name = Self::of_record(text)?;
         if RESERVED_TABLES.contains(&text) || text.starts_with(CLUSTER_PREFIX) {
             return Err(Invalid::new(
-                format!("the table name {} is {cause}", quoted(text)),
-                format!("{remedy} {} or {CLUSTER_PREFIX}…", RESERVED_TABLES.join(", ")),
+                format!("the table name {} is reserved", quoted(text)),
+                format!("use a name other than {} or {CLUSTER_PREFIX}…", RESERVED_TABLES.join(", ")),
             ));
         }
         Ok(name)
@@ -180,7 +174,7 @@ impl FromStr for TableName {
     type Err = Invalid;
 
     fn from_str(text: &str) -> Result<Self, Invalid> {
-        Self::unreserved(text, "reserved", "use a name other than")
+        Self::unreserved(text)
     }
 }
 

@@ -133,9 +133,9 @@ impl TableSnapshot {
             return match PROVENANCE_COLUMNS.iter().find(reserved) {
                 Some(column) => Err(Invalid::new(
                     format!(
-                        "the column {column} of table {name} has the name of what {CLUSTER_PREFIX}{name} says of each row's node"
+                        "column {column} of table {name} conflicts with a provenance column of {CLUSTER_PREFIX}{name}"
                     ),
-                    format!("call it {column}_"),
+                    format!("rename it to {column}_"),
                 )),
                 None => Ok(()),
             };

@@ -53,15 +53,15 @@ impl TableSchema {
     /// If there are no columns or more than 512, a column name is repeated, or a comment exceeds 256 characters.
     pub fn new(name: TableName, columns: Vec<Column>) -> Result<Self, Invalid> {
         if columns.is_empty() {
-            return Err(Invalid::new(format!("table {name} has no columns"), "name at least one"));
+            return Err(Invalid::new(format!("table {name} has no columns"), "define at least one"));
         }
         at_most(format_args!("table {name}"), columns.len(), COLUMNS_MAX, "columns")?;
         let mut seen = BTreeSet::new();
         for column in &columns {
             if !seen.insert(&column.name) {
                 return Err(Invalid::new(
-                    format!("table {name} names the column {} twice", column.name),
-                    "give every column a name of its own",
+                    format!("table {name} has a duplicate column {}", column.name),
+                    "use unique column names",
                 ));
             }
             at_most(

@@ -115,7 +115,7 @@ impl SchemasSeen {
     fn schema(&mut self, table: &wire::TableSnapshot) -> Schema {
         if let Some(position) = (table.schema_number as usize).checked_sub(1) {
             let unknown = || {
-                let what = format!("schema {} of a stream that had {}", table.schema_number, self.0.len());
+                let what = format!("unknown schema number {} (the stream has {})", table.schema_number, self.0.len());
                 Err(TableRefusal::new("", format!("{what}; send the schema")))
             };
             return self.0.get(position).cloned().unwrap_or_else(unknown);
@@ -192,7 +192,7 @@ mod tests {
         assert!(again.refused[0].why.contains("has no columns"), "{again:?}");
         assert_eq!(seen.push(sent.push(&push(3, &[("b", "x")]))).unwrap().tables[0].schema.name.as_str(), "b");
         let push = SchemasSeen::default().push(sent.push(&push(4, &[("b", "x")]))).unwrap();
-        assert!(push.refused[0].why.contains("schema 2 of a stream that had 0"), "{push:?}");
+        assert!(push.refused[0].why.contains("schema number 2 (the stream has 0)"), "{push:?}");
     }
 
     #[test]

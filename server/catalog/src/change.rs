@@ -123,20 +123,6 @@ impl CatalogChange {
     }
 }
 
-/// The feature level that introduced a kind of change.
-pub(crate) fn level_of(change: &Kind) -> FeatureLevel {
-    match change {
-        Kind::RecordEvent(_) | Kind::StartRollout(_) | Kind::StepRollout(_) => FeatureLevel::V3,
-        Kind::CreateCollector(_) | Kind::DropCollector(_) => FeatureLevel::V4,
-        Kind::Prune(_)
-        | Kind::RemoveAbandoned(_)
-        | Kind::SetTableKeys(_)
-        | Kind::ReserveTable(_)
-        | Kind::SetPace(_) => FeatureLevel::V5,
-        _ => FeatureLevel::V2,
-    }
-}
-
 /// A selection of nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Nodes {

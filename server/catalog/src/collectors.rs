@@ -15,9 +15,6 @@ use crate::apply::Transition;
 use crate::rbac::{Denied, Privilege, Rights, Scope, Tables};
 use crate::{Hashed, State};
 
-/// The name of the feature in errors.
-pub const FEATURE: &str = "creating or dropping a collector";
-
 const COLLECTORS_MAX: usize = 32;
 
 /// The limit on names, including those of dropped collectors.

@@ -20,9 +20,6 @@ use crate::change::Changed;
 use crate::rbac::{Denied, Privilege, Rights};
 use crate::{Hashed, State};
 
-/// The name of the feature in errors.
-pub const FEATURE: &str = "KILL … ON NODE";
-
 /// A request expires unless it is claimed within this time.
 pub const CLAIM_WITHIN: Duration = Duration::from_secs(4);
 

@@ -16,7 +16,7 @@ impl State {
 impl Transition<'_> {
     /// Call this after the table has gained the columns of `pushed`.
     pub(crate) fn record_omitted_columns(&mut self, node: &NodeKey, pushed: &TableSchema) {
-        if self.state.level() < FeatureLevel::V5 || pushed.name.as_str() == CONFIG_TABLE {
+        if !self.state.apply_rules().records_omitted_columns() || pushed.name.as_str() == CONFIG_TABLE {
             return;
         }
         let columns = &self.state.tables[&pushed.name].schema.columns;

@@ -132,7 +132,7 @@ impl KnownSchema {
             let is_word = |value: &Value| matches!(value, Value::Text(text) if text.parse::<f64>().map_or(true, |n| !n.is_finite()));
             let first_facts = || ColumnFacts {
                 has_type: values.clone().next().is_some(),
-                widened: (state.level() >= FeatureLevel::V2 && values.clone().any(is_word))
+                widened: (state.apply_rules().narrows_text_columns() && values.clone().any(is_word))
                     .then(|| widening(DataType::Text)),
             };
             let Some(position) = self.position(column.name.as_str()) else {
@@ -155,7 +155,7 @@ impl KnownSchema {
                 match known.widened_by(holds_known, values.clone()) {
                     same if same == known => continue,
                     wider => {
-                        let earlier = facts.widening(known).filter(|_| state.level() >= FeatureLevel::V5);
+                        let earlier = facts.widening(known).filter(|_| state.apply_rules().narrows_every_type());
                         let original = earlier.map_or(known, |earlier| earlier.from);
                         (wider, ColumnFacts { has_type: true, widened: Some(widening(original)) })
                     }

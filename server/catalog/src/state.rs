@@ -189,7 +189,7 @@ impl Table {
 impl State {
     /// The cluster's feature level.
     pub fn level(&self) -> FeatureLevel {
-        self.level.as_ref().map_or(FeatureLevel::V1, |record| FeatureLevel::new(record.level))
+        FeatureLevel::new(self.level.as_ref().map_or(0, |record| record.level))
     }
 
     /// The revision that set the feature level; 0 at level 1.

@@ -13,9 +13,6 @@ use crate::apply::{ResendScope, Transition};
 use crate::rbac::{AUDIT_TABLE, Denied, Privilege, Rights};
 use crate::{State, TABLES_MAX};
 
-/// The name of the feature in errors.
-pub const FEATURE: &str = "setting a table's key or reservation";
-
 /// The maximum number of node types that share a reserved table.
 const NODE_TYPES_MAX: usize = 64;
 

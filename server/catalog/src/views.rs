@@ -15,9 +15,6 @@ use crate::apply::Transition;
 use crate::rbac::{Denied, Privilege, Rights};
 use crate::{Hashed, State};
 
-/// The name of the feature in errors.
-pub const FEATURE: &str = "creating or dropping a view";
-
 /// The schema that contains all views.
 pub const SCHEMA: &str = "unum";
 

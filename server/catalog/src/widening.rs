@@ -35,10 +35,13 @@ impl KnownSchema {
 impl State {
     /// The position and the previous type of each column of a table that may narrow again.
     pub fn narrowable_columns<'a>(&self, table: &'a Table) -> impl Iterator<Item = (usize, DataType)> + use<'a> {
-        let level = self.level();
+        let rules = self.apply_rules();
         table.schema.columns_and_facts().enumerate().filter_map(move |(position, (column, facts))| {
-            let since = if column.data_type == DataType::Text { FeatureLevel::V2 } else { FeatureLevel::V5 };
-            Some((position, facts.widening(column.data_type).filter(|_| level >= since)?.from))
+            let is_text = column.data_type == DataType::Text;
+            if !(rules.narrows_every_type() || (is_text && rules.narrows_text_columns())) {
+                return None;
+            }
+            Some((position, facts.widening(column.data_type)?.from))
         })
     }
 
@@ -80,7 +83,7 @@ impl Transition<'_> {
         let Some(data_type) = self.state.restorable_type(name, position) else { return };
         let before = Arc::clone(&self.state.tables[name].schema);
         let is_original = before.facts(position).widening(data_type).is_none();
-        let schema = Hashed::schema(match is_original || self.state.level() < FeatureLevel::V5 {
+        let schema = Hashed::schema(match is_original || !self.state.apply_rules().narrows_every_type() {
             true => before.with_type(position, data_type),
             false => before.less_widened(position, data_type),
         });

@@ -60,7 +60,7 @@ impl TryFrom<wire::TableDelta> for TableDelta {
         let wire::TableDelta { table, base_revision, base_rows, collected_at_us, operations, columns } = wire;
         let columns = columns.into_iter().map(|column| Ok((column_name(column.name.as_bytes())?, column.values)));
         let columns = columns.collect::<Result<_, Invalid>>()?;
-        Ok(Self { table: TableName::of_push(&table)?, base_revision, base_rows, collected_at_us, operations, columns })
+        Ok(Self { table: table.parse()?, base_revision, base_rows, collected_at_us, operations, columns })
     }
 }
 

@@ -131,7 +131,7 @@ impl TryFrom<wire::TableSchema> for TableSchema {
 
     fn try_from(wire: wire::TableSchema) -> Result<Self, Invalid> {
         let columns = wire.columns.into_iter().map(Column::try_from).collect::<Result<_, _>>()?;
-        Self::new(super::TableName::of_push(&wire.name)?, columns)
+        Self::new(wire.name.parse()?, columns)
     }
 }
 

@@ -51,7 +51,7 @@ impl Transition<'_> {
         let (known, facts) = table.schema.columns_and_facts().nth(position).ok_or_else(|| no_column(name, column))?;
         // From feature level 2 on, setting a widened column to its current type marks that type as deliberate, which
         // prevents automatic narrowing.
-        let confirms = facts.widened.is_some() && self.state.level() >= FeatureLevel::V2;
+        let confirms = facts.widened.is_some() && self.state.apply_rules().narrows_text_columns();
         if known.data_type == of && facts.has_type && !confirms {
             return Ok(false);
         }

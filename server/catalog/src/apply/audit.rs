@@ -30,7 +30,7 @@ const COLUMNS: &[(&str, DataType, &str)] = &[
 impl State {
     /// Whether a node's rows of a table are audit entries, which no push can replace and no removal deletes.
     pub(crate) fn is_audit_log(&self, node: &NodeKey, table: &TableName) -> bool {
-        table.as_str() == AUDIT_TABLE && node.node_type.as_str() == REPLICA_TYPE && self.level() >= FeatureLevel::V2
+        table.as_str() == AUDIT_TABLE && node.node_type.as_str() == REPLICA_TYPE && self.apply_rules().protects_audit_log()
     }
 }
 

@@ -81,7 +81,7 @@ impl State {
         let mut growth = rows.charged_bytes() as i64 - base.charged_bytes() as i64;
         // The leader enforces row quotas by limiting byte growth. Charge for each added row, even if smaller values or
         // a new storage layout offset its size.
-        if self.level() >= FeatureLevel::V3 && rows.len() > base.len() {
+        if self.apply_rules().charges_added_rows() && rows.len() > base.len() {
             growth = growth.max(ROW_BYTES as i64 * (rows.len() - base.len()) as i64);
         }
         let collected_at_us = delta.collected_at_us;

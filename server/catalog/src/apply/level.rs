@@ -8,7 +8,7 @@ use crate::Hashed;
 use crate::change::Changed;
 
 impl Transition<'_> {
-    /// Raises the level. Only level 5 converts existing records.
+    /// Raises the level.
     pub(super) fn set_level(&mut self, level: FeatureLevel) -> Changed {
         if level <= self.state.level() {
             return Changed::Nothing;
@@ -17,9 +17,7 @@ impl Transition<'_> {
         let added = record.part();
         let before = self.state.level.replace(record);
         self.state.replaced(before.map(|before| before.part()), Some(added));
-        if level == FeatureLevel::V5 {
-            self.convert_config_to_level_5();
-        }
+        self.convert_to(level);
         Changed::Made
     }
 }

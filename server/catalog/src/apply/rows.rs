@@ -152,7 +152,7 @@ impl Transition<'_> {
             let Some(known) = self.state.nodes.get(&node) else { continue };
             let mut known = Node::clone(known);
             let mut coded = self.state.coded_refusals(&node).to_vec();
-            let has_marks = self.state.level() >= FeatureLevel::V4;
+            let has_marks = self.state.apply_rules().marks_stale_tables();
             known.refused.retain(|refusal| refusal.table != table.as_str() || (has_marks && is_mark(refusal)));
             coded.retain(|refusal| refusal.table != table.as_str());
             coded.push(refusal(&table, RefusalCode::UploadAbandoned, &[begun.parts.into()]));

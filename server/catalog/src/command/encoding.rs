@@ -10,6 +10,7 @@ use prost::bytes::Bytes;
 use unum_proto::model::{FeatureLevel, Invalid, NodeKey, Push, UserName, limits};
 use unum_proto::stored;
 
+use super::level;
 use super::large::{self, ENTRY_BYTES_MAX, LARGE_BYTES_MAX};
 use super::{Command, Outcome, StampedPush, batch};
 use crate::Deltas;
@@ -205,7 +206,7 @@ impl Command {
                 (version_of(Self::level_of(&audited.command).max(FeatureLevel::V2)), Kind::Audited(audited))
             }
             Self::StoredChange { change_key, change, .. } => {
-                let version = version_of(crate::change::level_of(change));
+                let version = version_of(level::of_change(change));
                 let change = stored::Change { change_key: change_key.clone(), kind: Some(change.clone()) };
                 (version, Kind::Change(change))
             }
@@ -213,7 +214,7 @@ impl Command {
                 let command = Self::ReportConfig { at_us: 0, node: node.clone(), reports: reports.clone() };
                 let command = command.encode_at(nesting.inner())?;
                 let reports = stored::DetailedReports { command, details: details.clone() };
-                (version_of(crate::config::level_of_reports(details)), Kind::DetailedReports(reports))
+                (version_of(level::of_reports(details)), Kind::DetailedReports(reports))
             }
             Self::DeltaPushes { pushes, .. } => {
                 let (pushes, deltas) = pushes.iter().map(|(push, deltas)| (push.clone(), deltas.to_stored())).unzip();
@@ -222,11 +223,11 @@ impl Command {
             }
             Self::StepKill { step, .. } => (VERSION_PROTOBUF, Kind::KillStep(step.clone())),
             Self::StepHistory { step, .. } => (
-                version_of(crate::history::level_of(step)),
+                version_of(level::of_history_step(step)),
                 Kind::HistoryStep(stored::HistoryStep { kind: Some(*step) }),
             ),
             Self::StepRules { step, .. } => (
-                version_of(crate::rules::level_of(step)),
+                version_of(level::of_rule_step(step)),
                 Kind::RuleStep(stored::RuleStep { kind: Some(step.clone()) }),
             ),
             Self::IdentifyPublisher { step, .. } => {
@@ -263,7 +264,7 @@ impl Command {
                 Self::Audited { entry, command: Box::new(Self::decode_at(&command, inner)?) }
             }
             (Some(Kind::Change(stored::Change { change_key, kind: Some(change) })), by)
-                if crate::change::level_of(&change) <= level =>
+                if level::of_change(&change) <= level =>
             {
                 let command = Self::StoredChange { at_us, change_key, change };
                 match by.map(user_from_protobuf).transpose().map_err(|e| DecodeError::Malformed(e.to_string()))? {
@@ -273,7 +274,7 @@ impl Command {
             }
             (Some(Kind::DetailedReports(stored::DetailedReports { command, details })), None)
                 if Self::level_of(&command) == FeatureLevel::V1
-                    && crate::config::level_of_reports(&details) <= level =>
+                    && level::of_reports(&details) <= level =>
             {
                 match Self::decode_at(&command, inner)? {
                     Self::ReportConfig { node, reports, .. } if reports.len() == details.len() => {
@@ -319,12 +320,12 @@ impl Command {
             }
             (Some(Kind::KillStep(step)), None) => Self::StepKill { at_us, step },
             (Some(Kind::HistoryStep(stored::HistoryStep { kind: Some(step) })), None)
-                if crate::history::level_of(&step) <= level =>
+                if level::of_history_step(&step) <= level =>
             {
                 Self::StepHistory { at_us, step }
             }
             (Some(Kind::RuleStep(stored::RuleStep { kind: Some(step) })), None)
-                if crate::rules::level_of(&step) <= level =>
+                if level::of_rule_step(&step) <= level =>
             {
                 Self::StepRules { at_us, step }
             }

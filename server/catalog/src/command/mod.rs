@@ -3,6 +3,7 @@
 mod batch;
 mod encoding;
 mod large;
+mod level;
 mod stamped_push;
 
 use serde::{Deserialize, Serialize};
@@ -338,76 +339,6 @@ impl Command {
 }
 
 impl Command {
-    /// Checks that a cluster at feature level `current` can apply this command.
-    ///
-    /// # Errors
-    /// Names the command and the level that it requires.
-    pub fn check_level(&self, current: FeatureLevel) -> Result<(), Invalid> {
-        match self {
-            Self::By { command, .. } => command.check_level(current),
-            Self::Audited { command, .. } => {
-                command.check_level(current).and(current.require(FeatureLevel::V2, "the atomic audit log"))
-            }
-            Self::StoredChange { change: ChangeKind::CreateView(_) | ChangeKind::DropViews(_), .. } => {
-                current.require(FeatureLevel::V2, crate::views::FEATURE)
-            }
-            Self::StoredChange { change: ChangeKind::Kill(_), .. } | Self::StepKill { .. } => {
-                current.require(FeatureLevel::V2, crate::kills::FEATURE)
-            }
-            Self::StepHistory { step, .. } => current.require(crate::history::level_of(step), crate::history::FEATURE),
-            Self::StepRules { step, .. } => current.require(crate::rules::level_of(step), crate::rules::FEATURE),
-            Self::StoredChange { change: ChangeKind::History(_), .. } => {
-                current.require(FeatureLevel::V2, crate::history::FEATURE)
-            }
-            Self::StoredChange { change: ChangeKind::Rules(_), .. } => {
-                current.require(FeatureLevel::V2, crate::rules::FEATURE)
-            }
-            Self::StoredChange { change: ChangeKind::RecordEvent(_), .. } => {
-                current.require(FeatureLevel::V3, "RECORD EVENT")
-            }
-            Self::StoredChange { change: ChangeKind::StartRollout(_) | ChangeKind::StepRollout(_), .. } => {
-                current.require(FeatureLevel::V3, "ROLLOUT")
-            }
-            Self::StoredChange { change: ChangeKind::CreateCollector(_) | ChangeKind::DropCollector(_), .. } => {
-                current.require(FeatureLevel::V4, crate::collectors::FEATURE)
-            }
-            Self::StoredChange { change: ChangeKind::Prune(_) | ChangeKind::RemoveAbandoned(_), .. } => {
-                current.require(FeatureLevel::V5, "this garbage collection")
-            }
-            Self::StoredChange { change: ChangeKind::SetTableKeys(_) | ChangeKind::ReserveTable(_), .. } => {
-                current.require(FeatureLevel::V5, crate::table_options::FEATURE)
-            }
-            Self::StoredChange { change: ChangeKind::SetPace(_), .. } => current.require(FeatureLevel::V5, "pacing"),
-            Self::DetailedReports { details, .. } => {
-                current.require(crate::config::level_of_reports(details), "detailed configuration reports")
-            }
-            Self::DeltaPushes { .. } => current.require(FeatureLevel::V2, "delta pushes"),
-            Self::IdentifyPublisher { .. } => current.require(FeatureLevel::V4, "recording a publisher's identity"),
-            Self::RemoveOwnNode { .. } => current.require(FeatureLevel::V4, "removing a node as its publisher"),
-            Self::Batch { commands, .. } => {
-                current.require(FeatureLevel::V4, "a batch of commands")?;
-                commands.iter().try_for_each(|command| command.check_level(current))
-            }
-            // Levels are raised one at a time.
-            Self::SetLevel { level, .. } => {
-                current.require(FeatureLevel::new(level.get() - 1), "finalizing this upgrade")
-            }
-            // The commands of feature level 1. Do not extend this list.
-            Self::Pushes { .. }
-            | Self::Silences { .. }
-            | Self::RemoveNode { .. }
-            | Self::ProposeConfig { .. }
-            | Self::StepConfig { .. }
-            | Self::ReportConfig { .. }
-            | Self::Change { .. }
-            | Self::Register { .. }
-            | Self::Release { .. }
-            | Self::Sweep { .. }
-            | Self::Abandon { .. }
-            | Self::Reap { .. } => Ok(()),
-        }
-    }
-
     /// Validates a change key or a batch, which their types do not. Pushes are validated individually later.
     pub(super) fn check(&self) -> Result<(), Invalid> {
         let change_key = match self {

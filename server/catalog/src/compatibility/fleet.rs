@@ -162,9 +162,9 @@ pub(super) fn mark_down(log: &mut Recorder, id: &str) {
 /// Removes an ephemeral node as the leader does.
 pub(super) fn abandon(log: &mut Recorder, id: &str) {
     mark_down(log, id);
-    match log.state.has_level_4_rules() {
-        true => log.apply(Command::RemoveNode { at_us: 0, node: node(id) }),
-        false => log.statement(Kind::RemoveAbandoned(node_epoch(&node(id), log.state.nodes[&node(id)].epoch))),
+    match log.state.apply_rules().keeps_service_values() {
+        true => log.statement(Kind::RemoveAbandoned(node_epoch(&node(id), log.state.nodes[&node(id)].epoch))),
+        false => log.apply(Command::RemoveNode { at_us: 0, node: node(id) }),
     }
 }
 

@@ -54,7 +54,7 @@ impl Recorder {
     pub(super) fn restore(&mut self) {
         let restored = State::decode(self.state.revision, self.state.encoded_records()).unwrap();
         assert_eq!((restored.hash(), restored.charged_bytes()), (self.state.hash(), self.state.charged_bytes()));
-        assert!(restored.has_level_4_rules() || restored.config.open == self.state.config.open);
+        assert!(!restored.apply_rules().keeps_service_values() || restored.config.open == self.state.config.open);
         self.state = restored;
     }
 

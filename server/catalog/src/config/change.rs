@@ -158,9 +158,9 @@ impl Transition<'_> {
         if let Some(change) = self.state.config.by_change_key.get(&proposal.change_key) {
             return Ok(ConfigDone { change: *change, duplicate: true });
         }
-        self.atomically(|draft| match draft.state.has_level_4_rules() {
-            true => draft.begin_at_level_4(proposal),
-            false => draft.begin(proposal),
+        self.atomically(|draft| match draft.state.apply_rules().keeps_service_values() {
+            true => draft.begin(proposal),
+            false => draft.begin_at_level_4(proposal),
         })
     }
 
@@ -183,7 +183,7 @@ impl Transition<'_> {
         if count == 0 {
             return refused("no node matches; see SELECT node_type, node_id, key FROM cluster_config".into());
         }
-        let limit = if self.state.level() >= FeatureLevel::V4 { LEVEL_4_TARGETS_MAX } else { TARGETS_MAX };
+        let limit = if self.state.apply_rules().allows_large_changes() { LEVEL_4_TARGETS_MAX } else { TARGETS_MAX };
         if count > limit {
             return refused(format!(
                 "the change targets {count} settings, but the limit is {limit}; split it into smaller changes"
@@ -230,7 +230,7 @@ impl Transition<'_> {
             |other: Option<&str>| other.zip(value.plain()).is_some_and(|(other, value)| data_type.same(other, value));
         // A transactional node must also persist a value that it is already running with.
         let is_lasting = || {
-            self.state.level() < FeatureLevel::V4
+            !self.state.apply_rules().has_transactional_settings()
                 || setting_facts(self.state, setting)
                     .is_none_or(|facts| !facts.is_transactional || is_same(facts.persisted))
         };

@@ -95,9 +95,9 @@ impl Transition<'_> {
                 new += u32::from(self.record_revert(change, setting, outcome, attempt));
                 continue;
             }
-            new += u32::from(match self.state.has_level_4_rules() {
-                true => self.record_outcome_at_level_4(change, setting, (outcome, attempt), details),
-                false => self.record_outcome(change, setting, (outcome, attempt), details),
+            new += u32::from(match self.state.apply_rules().keeps_service_values() {
+                true => self.record_outcome(change, setting, (outcome, attempt), details),
+                false => self.record_outcome_at_level_4(change, setting, (outcome, attempt), details),
             });
         }
         new
@@ -207,7 +207,7 @@ impl Transition<'_> {
             {
                 self.canonicalize(change, &setting, &value);
             }
-            if target.state == TargetState::Pending && !self.state.has_level_4_rules() {
+            if target.state == TargetState::Pending && self.state.apply_rules().keeps_service_values() {
                 self.edit_details(change, &setting, |details| details.is_established = true);
             }
             let target = Target { reported_at_us: Some(self.at_us), reported_at: Some(self.state.revision), ..target };

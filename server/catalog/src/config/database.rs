@@ -41,7 +41,7 @@ impl Database {
 
     /// [`Database::of`], if the feature level allows `apply` to depend on it.
     pub(super) fn in_apply(state: &State, node: &NodeKey) -> Option<Self> {
-        Self::of(state, node).filter(|_| state.level() >= FeatureLevel::V2)
+        Self::of(state, node).filter(|_| state.apply_rules().knows_databases())
     }
 
     /// Whether the server may accept a value that fails [`ConfigType::check`].

@@ -13,12 +13,6 @@ use super::rows::config_row;
 use crate::apply::Transition;
 use crate::{Hashed, State};
 
-/// The feature level that introduced the details of these reports.
-pub(crate) fn level_of_reports(details: &[ReportDetails]) -> FeatureLevel {
-    let is_level_4 = details.iter().any(|details| details.is_verified || details.is_deferred || details.is_reverted);
-    if is_level_4 { FeatureLevel::V4 } else { FeatureLevel::V2 }
-}
-
 impl State {
     /// The details of one target of a change, if it has any.
     pub fn target_details(&self, change: ChangeId, setting: &Setting) -> Option<&TargetDetails> {

@@ -44,7 +44,7 @@ impl State {
 impl Transition<'_> {
     /// Counts the end of the process that had `epoch`, once.
     pub(crate) fn record_exit(&mut self, node: &NodeKey, epoch: u64, exit: Exit) {
-        if self.state.has_level_4_rules() {
+        if !self.state.apply_rules().keeps_service_values() {
             return;
         }
         let rollouts: Vec<_> = self.state.rollouts_of(node).map(|(id, setting)| (id, setting.clone())).collect();

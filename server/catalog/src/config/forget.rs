@@ -39,7 +39,7 @@ impl State {
 impl Transition<'_> {
     /// Removes the desired value of `key` on `nodes`. Fails if there is none, or if a change is still setting it.
     pub(crate) fn forget_setting(&mut self, nodes: &Nodes, key: &str) -> Result<bool, String> {
-        if self.state.has_level_4_rules() {
+        if !self.state.apply_rules().keeps_service_values() {
             return self.forget_setting_at_level_4(nodes, key).map(|()| true);
         }
         self.atomically(|draft| {

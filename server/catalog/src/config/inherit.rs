@@ -12,7 +12,7 @@ use crate::apply::Transition;
 impl State {
     /// Whether the node is a replica whose settings are inherited and enforced.
     pub(super) fn manages(&self, node: &NodeKey) -> bool {
-        node.node_type.as_str() == REPLICA_TYPE && self.level() >= FeatureLevel::V2
+        node.node_type.as_str() == REPLICA_TYPE && self.apply_rules().manages_replica_settings()
     }
 
     fn cluster_wide_settings(&self, new: &NodeKey) -> Vec<(String, Desired)> {

@@ -22,7 +22,6 @@
 //! - `declarations`: the settings of a service that has no nodes.
 //! - `exits`: the processes that end during a rollout.
 //! - `removal`: what a node's removal deletes. `retention` deletes finished changes.
-//! - `level_4`: the rules that feature level 5 has replaced.
 //! - `purge`: erasing past values.
 //! - `sealed`: secrets that only the target node can decrypt.
 //!
@@ -39,7 +38,6 @@ mod exits;
 mod forget;
 mod hold;
 mod inherit;
-mod level_4;
 mod outcome;
 mod purge;
 mod records;
@@ -61,10 +59,8 @@ use std::sync::Arc;
 
 pub use change::{Assignment, ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, ConfigStep};
 pub use database::Database;
-pub(crate) use details::level_of_reports;
 pub(crate) use exits::Exit;
 use imbl::OrdMap;
-pub(crate) use level_4::HeldTypeValues;
 pub use records::{
     ConfigChange, ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Kind, Phase, Setting, Since, Target, TargetState,
 };
@@ -312,7 +308,7 @@ impl State {
             self.open_targets.remove(&target);
         }
         // Name the newest change, as the index does after a restore.
-        let newest = self.open_changes(setting).last().filter(|_| !self.has_level_4_rules());
+        let newest = self.open_changes(setting).last().filter(|_| self.apply_rules().keeps_service_values());
         self.config.open.extend(newest.map(|newest| (setting.clone(), newest)));
     }
 

@@ -118,7 +118,7 @@ impl Transition<'_> {
 
     /// Deletes what has outlived a node's removal, as its tombstone is deleted.
     pub(crate) fn config_node_forgotten(&mut self, node: &NodeKey) {
-        if self.state.has_level_4_rules() {
+        if !self.state.apply_rules().keeps_service_values() {
             return;
         }
         self.delete_own_values(node);

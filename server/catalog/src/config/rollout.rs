@@ -137,7 +137,7 @@ impl Transition<'_> {
         rollout.set_state(RolloutState::Applying);
         let stage = &mut rollout.stages[index as usize];
         (stage.started_at_us, stage.last_finding) = (Some(self.at_us), self.state.rules().counters().last_finding);
-        stage.started_revision = (self.state.level() >= FeatureLevel::V4).then_some(self.state.revision);
+        stage.started_revision = self.state.apply_rules().records_stage_revisions().then_some(self.state.revision);
         let nodes: BTreeSet<&String> = stage.nodes.iter().collect();
         for (setting, target) in self.targets_in(id, |state| *state == TargetState::Waiting) {
             if nodes.contains(&setting.node.to_string()) {

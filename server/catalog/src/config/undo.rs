@@ -14,7 +14,7 @@ use crate::State;
 impl State {
     /// Whether the node records, checks and undoes the changes of a setting itself.
     pub(super) fn is_transactional(&self, setting: &Setting) -> bool {
-        self.level() >= FeatureLevel::V4 && setting_facts(self, setting).is_some_and(|facts| facts.is_transactional)
+        self.apply_rules().has_transactional_settings() && setting_facts(self, setting).is_some_and(|facts| facts.is_transactional)
     }
 
     /// Whether a node declares that its settings return to their defaults at each start.
@@ -68,7 +68,7 @@ impl State {
         let (Some(spans), Some(value)) = (self.config.spans.get(node), before.value.plain()) else { return false };
         let mut of_key = spans.range((key.clone(), 0)..=(key.clone(), u64::MAX));
         // A setting in memory shows its default after each start, which is no edit.
-        self.level() >= FeatureLevel::V4
+        self.apply_rules().restores_exactly()
             && !self.has_settings_in_memory(node)
             && self.target(change, setting).is_some_and(|target| target.old.as_deref().is_some_and(|old| old != MASK))
             && of_key.any(|(_, span)| {
@@ -87,7 +87,7 @@ impl State {
         TargetDetails {
             removes_override: self.added_override(of, setting),
             is_undo: target.state == TargetState::Pending && self.is_transactional(setting),
-            is_enforced: self.level() >= FeatureLevel::V4
+            is_enforced: self.apply_rules().restores_exactly()
                 && before.is_some_and(|before| self.is_enforced(before.change, setting) && is_restored(before)),
             ..TargetDetails::default()
         }

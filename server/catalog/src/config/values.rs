@@ -15,7 +15,7 @@ use crate::State;
 impl State {
     /// Whether a node is part of a service: it shares its type's values instead of having copies of them.
     pub fn follows_type(&self, node: &NodeKey) -> bool {
-        !self.has_level_4_rules() && self.has_settings_in_memory(node)
+        self.apply_rules().keeps_service_values() && self.has_settings_in_memory(node)
     }
 
     /// A setting's desired value. Databases and files have only their own.
@@ -38,7 +38,7 @@ impl State {
 
     /// Every value that a node with settings in memory should be running with, ordered by change and key.
     pub fn current_values(&self, node: &NodeKey) -> Vec<DesiredValue> {
-        if self.has_level_4_rules() {
+        if !self.apply_rules().keeps_service_values() {
             return self.current_values_at_level_4(node);
         }
         let mut keys: BTreeSet<&str> = config_rows(self, node).into_iter().flat_map(BTreeMap::into_keys).collect();
@@ -48,7 +48,7 @@ impl State {
 
     /// The values with which a new process of a node starts. The node need not exist.
     pub fn initial_values(&self, node: &NodeKey, keys: BTreeSet<&str>) -> Vec<DesiredValue> {
-        if self.has_level_4_rules() {
+        if !self.apply_rules().keeps_service_values() {
             return self.list(node, keys, &|setting| self.inherited(setting).or_else(|| self.desired_value(setting)));
         }
         self.list(node, keys, &|setting| self.candidates(setting).next())

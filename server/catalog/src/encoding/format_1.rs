@@ -10,7 +10,7 @@ use unum_proto::model::{PROVENANCE_COLUMNS, PushOutcome, RESERVED_TABLES, TableN
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::config::ConfigRefusal;
-use crate::{Command, KnownSchema, Outcome, Record, RecordKey, State, reworded};
+use crate::{Command, KnownSchema, Outcome, Record, RecordKey, State};
 
 /// The key prefixes of nodes, schemas, table snapshots and configuration, in the order that [`convert`] needs.
 pub const PREFIXES: [&[u8]; 4] = [b"n/", b"s/", b"t/", b"c/"];
@@ -65,7 +65,7 @@ pub fn convert(
             Outcome::Config(Err(ConfigRefusal::Refused(why))) | Outcome::Illegal(why) => vec![why],
             _ => Vec::new(),
         };
-        names.notes.extend(rejections.iter().map(|why| format!("rejected in log entry {index}: {}", reworded(why))));
+        names.notes.extend(rejections.iter().map(|why| format!("rejected in log entry {index}: {why}")));
     }
     Ok((state, names.notes))
 }

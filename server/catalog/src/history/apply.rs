@@ -206,7 +206,7 @@ impl Transition<'_> {
         let history = self.state.history.clone();
         let versions = history.versions(&table);
         let is_sampled = !versions.is_empty() || history.purged_through(&table).is_some();
-        if self.state.level() >= FeatureLevel::V3 && (is_sampled || self.may_have_copies(&table)) {
+        if self.state.apply_rules().purges_copies() && (is_sampled || self.may_have_copies(&table)) {
             self.purge_copies(table.as_str());
         } else if !is_sampled {
             return Err(format!("no sample stores cluster_{table}, so there is nothing to purge; check the name"));

@@ -24,9 +24,6 @@ pub use self::record::{HistoryKey, HistoryRecord};
 use crate::rbac::{Denied, Privilege, Rights};
 use crate::{Hashed, KnownSchema, State};
 
-/// The name of the feature in errors.
-pub const FEATURE: &str = "history";
-
 /// The number of consecutive samples in a block. A block is sealed and expired as a whole.
 pub const BLOCK_SAMPLES: u64 = 60;
 
@@ -52,15 +49,6 @@ pub const fn block_of(sample: u64) -> u64 {
 pub const fn samples_of(block: u64) -> RangeInclusive<u64> {
     let before = block.saturating_mul(BLOCK_SAMPLES);
     before.saturating_add(1)..=before.saturating_add(BLOCK_SAMPLES)
-}
-
-/// The feature level that introduced a step.
-pub(crate) fn level_of(step: &Step) -> FeatureLevel {
-    match step {
-        Step::SampleAfter(_) | Step::ExpireThrough(_) | Step::Lost(_) => FeatureLevel::V2,
-        Step::Found(_) => FeatureLevel::V3,
-        Step::SummarizeThrough(_) => FeatureLevel::V4,
-    }
 }
 
 /// Checks that a user may take samples and change the policy, baselines and purges.

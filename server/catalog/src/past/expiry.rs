@@ -35,7 +35,7 @@ pub struct Retention {
 impl State {
     /// The next records to delete, if there are any. This can scan all targets and leases.
     pub fn expired_records(&self, retention: Retention, now_us: i64) -> Option<Prune> {
-        if self.level() < FeatureLevel::V5 {
+        if !self.apply_rules().prunes_past() {
             return None;
         }
         let prune = Prune {

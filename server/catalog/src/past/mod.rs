@@ -49,7 +49,7 @@ impl State {
 
     /// The size that counts toward the catalog's quota.
     pub fn charged_bytes(&self) -> u64 {
-        match self.level() >= FeatureLevel::V5 {
+        match self.apply_rules().prunes_past() {
             true => self.bytes() - self.change_bytes() - self.tombstone_bytes() - self.ended.bytes(),
             false => self.bytes(),
         }

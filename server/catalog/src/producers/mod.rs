@@ -37,7 +37,7 @@ impl State {
         is_appended: impl Fn(&TableName) -> bool,
     ) -> Vec<Produced> {
         let declares = || updated.clone().any(|name| name.as_str() == DECLARATIONS_TABLE);
-        if self.level() < FeatureLevel::V5 || (self.producers.is_empty() && !declares()) {
+        if !self.apply_rules().tracks_producers() || (self.producers.is_empty() && !declares()) {
             return Vec::new();
         }
         updated.map(|name| Produced { name: name.clone(), is_appended: is_appended(name) }).collect()

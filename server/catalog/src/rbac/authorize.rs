@@ -92,12 +92,12 @@ impl State {
             ConfigIntent::Set { assignments, .. } => {
                 let nodes = || assignments.iter().flat_map(|assignment| &assignment.nodes);
                 configure(rights, nodes())?;
-                if self.level() < FeatureLevel::V4 || !wish.is_for_types() {
+                if !self.apply_rules().has_type_values() || !wish.is_for_types() {
                     return Ok(());
                 }
                 nodes().try_for_each(|node| configure_type(rights, &node.node_type))?;
                 let mut services =
-                    assignments.iter().filter_map(Assignment::service_key).filter(|_| !self.has_level_4_rules());
+                    assignments.iter().filter_map(Assignment::service_key).filter(|_| self.apply_rules().keeps_service_values());
                 services.try_for_each(|(node_type, _)| configure_type(rights, &node_type))
             }
             ConfigIntent::Rollback { of } => self.permit_change(rights, *of),

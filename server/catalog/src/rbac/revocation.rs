@@ -39,7 +39,7 @@ impl State {
 impl Transition<'_> {
     /// Keeps the certificates of dropped users from authenticating later users with the same names.
     pub(super) fn revoke_dropped_users(&mut self, names: &[&UserName]) -> Result<(), String> {
-        if self.state.level() < FeatureLevel::V2 {
+        if !self.state.apply_rules().revokes_dropped_users() {
             return Ok(());
         }
         if self.state.revoked.len() + names.len() > REVOKED_MAX {

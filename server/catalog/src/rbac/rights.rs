@@ -8,6 +8,7 @@ use unum_proto::model::{
     CLUSTER_PREFIX, CONFIG_TABLE, FeatureLevel, HostName, NodeKey, Principal, ROOT, UserName, Who,
 };
 
+use crate::replay::ApplyRules;
 use super::account::{Account, BUILT_IN, Kind};
 use super::privilege::{Privilege, Scope, Tables};
 use crate::State;
@@ -79,7 +80,7 @@ pub struct Rights(Option<Arc<Granted>>);
 struct Granted {
     who: String,
     privileges: BTreeSet<Privilege>,
-    level: FeatureLevel,
+    rules: ApplyRules,
     /// Their tables are not covered by `SELECT ON *`.
     collectors: Collectors,
     /// The identity in a node's or replica's certificate.
@@ -91,8 +92,8 @@ impl Rights {
     pub const EVERYTHING: Self = Self(None);
 
     fn of(who: String, privileges: BTreeSet<Privilege>, state: &State) -> Self {
-        let (level, collectors) = (state.level(), state.collectors.clone());
-        Self(Some(Arc::new(Granted { who, privileges, level, collectors, node: None })))
+        let (rules, collectors) = (state.apply_rules(), state.collectors.clone());
+        Self(Some(Arc::new(Granted { who, privileges, rules, collectors, node: None })))
     }
 
     /// The individual privileges, or `None` for unrestricted access.
@@ -118,10 +119,10 @@ impl Rights {
     }
 
     fn has_statements(&self, table: &str) -> bool {
-        let has_level = |level: FeatureLevel| self.0.as_ref().is_some_and(|granted| granted.level >= level);
+        let rules = self.0.as_ref().map(|granted| granted.rules);
         STATEMENTS.contains(&table)
-            || (has_level(FeatureLevel::V3) && STATEMENTS_OF_LEVEL_3.contains(&table))
-            || (has_level(FeatureLevel::V4) && STATEMENTS_OF_LEVEL_4.contains(&table))
+            || (rules.is_some_and(ApplyRules::restricts_evidence) && STATEMENTS_OF_LEVEL_3.contains(&table))
+            || (rules.is_some_and(ApplyRules::restricts_definitions) && STATEMENTS_OF_LEVEL_4.contains(&table))
     }
 
     fn of_scopes(&self, is: impl Fn(&Privilege) -> bool) -> bool {
@@ -224,8 +225,7 @@ impl Rights {
         let who = &granted.who;
         let remedy = match granted.node.as_ref().map(HostName::of_identity) {
             Some(Some(host)) if !host.owns(node) => host.scope(),
-            Some(Some(_)) if granted.level >= FeatureLevel::V3 => return Ok(()),
-            // Reject host certificates below level 3, because replicas of the previous release would reject them.
+            Some(Some(_)) if granted.rules.accepts_host_certificates() => return Ok(()),
             Some(Some(_)) => "host certificates work after `unum upgrade finalize`".to_owned(),
             Some(None) => "to publish several nodes, enroll with `unum token create --host NAME`".to_owned(),
             None => format!("run GRANT PUSH AS TYPE '{}' TO '{who}'", node.node_type),
@@ -263,7 +263,7 @@ impl State {
             Ok(Rights(Some(Arc::new(Granted {
                 who: format!("the certificate of {node}"),
                 privileges: [Privilege::Push(Scope::Node(node.clone()))].into(),
-                level: self.level(),
+                rules: self.apply_rules(),
                 collectors: Collectors::new(),
                 node: Some(node),
             }))))

@@ -24,7 +24,7 @@ impl State {
         updated: impl Iterator<Item = &'a TableName>,
     ) -> Vec<TableRefusal> {
         let marks_all = node.description.labels.contains_key(ALL_TABLES_LABEL);
-        if self.level() < FeatureLevel::V4 || !(marks_all || self.uses_collectors()) {
+        if !self.apply_rules().marks_stale_tables() || !(marks_all || self.uses_collectors()) {
             return Vec::new();
         }
         let key = &node.description.key;

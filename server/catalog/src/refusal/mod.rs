@@ -4,7 +4,7 @@
 //! separate record. Reasons that arrive inside a command are opaque text at every level.
 
 mod marks;
-mod wording;
+pub(crate) mod wording;
 
 use std::sync::Arc;
 
@@ -13,18 +13,16 @@ use unum_proto::model::{FeatureLevel, NodeKey, Push, TableName, TableRefusal};
 use unum_proto::stored::{Refusal, RefusalCode, Refusals};
 
 pub(crate) use self::marks::is_mark;
-pub use self::wording::reworded;
-use crate::{Hashed, Node, StampedPush, State};
+use crate::{Hashed, Node, StampedPush, State, replay};
 
 /// A refusal of `table`, with the arguments that the storage `.proto` lists for the code.
 pub(super) fn refusal(table: &TableName, code: RefusalCode, arguments: &[u64]) -> Refusal {
     Refusal { table: table.to_string(), code: code.into(), arguments: arguments.to_vec() }
 }
 
-/// Merges text refusals and coded refusals into one list of text refusals. Pass each text through [`reworded`] for
-/// display.
+/// Merges text refusals and coded refusals into one list of text refusals.
 pub(super) fn as_text(node: &NodeKey, texts: &[TableRefusal], coded: &[Refusal]) -> Vec<TableRefusal> {
-    texts.iter().cloned().chain(coded.iter().map(|refusal| wording::released(node, refusal))).collect()
+    texts.iter().cloned().chain(coded.iter().map(|refusal| wording::fill(wording::template, node, refusal))).collect()
 }
 
 impl State {
@@ -42,11 +40,9 @@ impl State {
     /// then stores `node`.
     pub(super) fn store_refusals(&mut self, node: &mut Node, refusals: Vec<Refusal>) {
         let key = &node.description.key;
-        if self.level() == FeatureLevel::V1 {
-            node.refused = as_text(key, &node.refused, &refusals);
-            if planted(Bug::RewordRefusal) {
-                node.refused.iter_mut().for_each(|refusal| refusal.why = reworded(&refusal.why));
-            }
+        if !self.apply_rules().stores_refusals_as_codes() {
+            let template = if planted(Bug::RewordRefusal) { wording::template } else { replay::refusals::template };
+            node.refused.extend(refusals.iter().map(|refusal| wording::fill(template, key, refusal)));
             return;
         }
         self.remove_refusals(key);
@@ -72,7 +68,7 @@ impl State {
                 (node.epoch, node.sequence, node.content_hash) == (push.epoch, push.sequence, stamped.content_hash)
             })
         };
-        if push.refused.is_empty() || self.level() == FeatureLevel::V1 || was_applied_at_level_1() {
+        if push.refused.is_empty() || !self.apply_rules().stores_refusals_as_codes() || was_applied_at_level_1() {
             return stamped;
         }
         let mut push = stamped.push;

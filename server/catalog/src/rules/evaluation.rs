@@ -101,7 +101,7 @@ impl Transition<'_> {
 
     fn record_result(&mut self, sample: &Sample, result: RuleResult) {
         let rules = self.state.rules.clone();
-        let is_level_3 = self.state.level() >= FeatureLevel::V3;
+        let allows_unsampled = self.state.apply_rules().evaluates_without_samples();
         // A former leader's result, or one from before the rule changed, may be committed late.
         let is_later =
             |rule: &Rule| rule.evaluated_revision < sample.revision && (sample.id == 0 || rule.sample_id < sample.id);
@@ -117,7 +117,7 @@ impl Transition<'_> {
         definition.reads.clone_from(&result.reads);
 
         // Time without evaluations, such as an outage, counts for at most two intervals.
-        let gap_us = if is_level_3 {
+        let gap_us = if allows_unsampled {
             u64::try_from(sample.at_us.saturating_sub(rule.sampled_at_us)).unwrap_or(0)
         } else {
             sample.elapsed_us.saturating_sub(rule.elapsed_us)
@@ -128,7 +128,7 @@ impl Transition<'_> {
         let mut rows: BTreeMap<_, _> = result.rows.iter().rev().map(|row| (identity(row), row)).collect();
         for (id, finding) in rules.open_of(&result.rule) {
             if let Some(row) = finding.row.as_ref().and_then(|row| rows.remove(&identity(row))) {
-                let is_consecutive = if is_level_3 {
+                let is_consecutive = if allows_unsampled {
                     finding.last_seen_at_us == rule.sampled_at_us
                 } else {
                     finding.last_sample_id == rule.sample_id
@@ -145,7 +145,7 @@ impl Transition<'_> {
             }
         }
 
-        let (room, overflow) = if is_level_3 {
+        let (room, overflow) = if allows_unsampled {
             (OPEN_PER_RULE_MAX.saturating_sub(self.state.rules.open_of(&result.rule).count()), RULE_OVERFLOW)
         } else {
             (OPEN_MAX.saturating_sub(self.state.rules.open.len()), OVERFLOW)
@@ -172,7 +172,7 @@ impl Transition<'_> {
             status: status.into(),
             message: message.to_owned(),
             sample_id: sample.id.max(rule.sample_id),
-            evaluated_revision: if is_level_3 { sample.revision } else { 0 },
+            evaluated_revision: if allows_unsampled { sample.revision } else { 0 },
             sampled_at_us: sample.at_us,
             elapsed_us: sample.elapsed_us,
             ..rule.clone()
@@ -185,7 +185,7 @@ impl Transition<'_> {
     fn put_observed(&mut self, id: u64, before: &Finding, mut finding: Finding) {
         let had_fired = before.fired_at_us.is_some();
         let is_revised = incidents::revise(&mut finding, had_fired);
-        if is_revised || (self.state.level() >= FeatureLevel::V3 && !had_fired && finding.fired_at_us.is_some()) {
+        if is_revised || (self.state.apply_rules().numbers_first_firings() && !had_fired && finding.fired_at_us.is_some()) {
             finding.firing = self.count(|counters| counters.last_firing += 1).last_firing;
         }
         self.put_finding(id, Some(finding));
@@ -209,7 +209,7 @@ impl Transition<'_> {
 
     fn finding_to_evict(&self) -> Option<u64> {
         let rules = &self.state.rules;
-        if self.state.level() < FeatureLevel::V3 {
+        if !self.state.apply_rules().evicts_findings_by_rule() {
             return rules.resolved.get_min().map(|(_, id)| *id);
         }
         let largest = rules.resolved_by_rule.values().max_by_key(|all| (all.len(), Reverse(all.get_min().copied())))?;

@@ -31,9 +31,6 @@ pub use self::record::{RuleKey, RuleRecord};
 use crate::State;
 use crate::rbac::{Denied, Privilege, Rights, TableVisibility};
 
-/// The name of the feature in errors.
-pub const FEATURE: &str = "using rules";
-
 /// Maximum number of rules in a catalog.
 pub const RULES_MAX: usize = 200;
 
@@ -59,19 +56,6 @@ pub const RESOLVED_MAX: usize = 10_000;
 
 /// A placeholder in a rule's table list for any table whose rows depend on the querying user, such as `mysql.user`.
 pub const ANY_TABLE: &str = "*";
-
-/// The feature level that introduced a step.
-pub(crate) fn level_of(step: &Step) -> FeatureLevel {
-    match step {
-        Step::Results(RuleResults { results, .. }) | Step::UnsampledResults(UnsampledResults { results, .. })
-            if results.iter().flat_map(|result| &result.rows).any(|row| row.incident.is_some()) =>
-        {
-            FeatureLevel::V4
-        }
-        Step::Install(_) | Step::Results(_) | Step::NotifiedThrough(_) => FeatureLevel::V2,
-        Step::UnsampledResults(_) | Step::Delivered(_) | Step::AddBuiltins(_) => FeatureLevel::V3,
-    }
-}
 
 /// Checks that a user may change rules and acknowledge findings.
 ///
@@ -184,14 +168,6 @@ impl Rules {
     /// The counters for finding IDs, resolution sequence numbers and notification progress.
     pub fn counters(&self) -> RuleCounters {
         self.counters.unwrap_or_default()
-    }
-
-    /// The highest feature level whose built-in rules the cluster has received. Level 1 has none.
-    pub fn builtin_level(&self) -> FeatureLevel {
-        match self.counters() {
-            RuleCounters { builtin_level: 0, has_installed_builtins: true, .. } => FeatureLevel::V2,
-            RuleCounters { builtin_level, .. } => FeatureLevel::new(builtin_level),
-        }
     }
 
     fn with_ids(&self, ids: impl Iterator<Item = u64>) -> impl Iterator<Item = (u64, &Finding)> {

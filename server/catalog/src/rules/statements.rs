@@ -113,7 +113,7 @@ impl Transition<'_> {
 
     /// Deletes the findings and error messages that can contain values of a table. Problems that persist are found again.
     pub(crate) fn purge_findings(&mut self, table: &str) {
-        if self.state.level() < FeatureLevel::V3 {
+        if !self.state.apply_rules().purges_copies() {
             return;
         }
         // System tables such as config_history have privileges of their own, but show the values of config.
@@ -135,7 +135,7 @@ impl Transition<'_> {
 
     /// Keeps the rules of a dropped user from running with the privileges of a later user of that name.
     pub(crate) fn disown_rules(&mut self, user: &str) {
-        if self.state.level() >= FeatureLevel::V3 {
+        if self.state.apply_rules().disowns_rules() {
             let rules = self.state.rules.clone();
             for (name, rule) in rules.all().filter(|(_, rule)| rule.owner == user) {
                 self.put_rule(name, Some(Rule { is_owner_dropped: true, ..rule.clone() }));

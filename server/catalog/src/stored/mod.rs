@@ -18,6 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use unum_proto::model::{DataType, FeatureLevel, PackedRows, PatchError, PatchTarget, Row, TableDelta};
 use xxhash_rust::xxh3::Xxh3Default;
 
+use crate::replay::ApplyRules;
 use self::columns::{Columns, Positioned};
 use self::row::Location;
 pub use self::row::StoredRow;
@@ -40,7 +41,7 @@ enum Layout {
 impl StoredRows {
     /// Chooses the layout of a table snapshot.
     pub(crate) fn arranged(rows: PackedRows, level: FeatureLevel) -> Self {
-        let columns = if level >= FeatureLevel::V3 { Columns::of(&rows) } else { None };
+        let columns = if ApplyRules::at(level).stores_by_column() { Columns::of(&rows) } else { None };
         columns.map_or_else(|| rows.into(), Self::of_columns)
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use unum_catalog::collectors::is_target;
-use unum_catalog::{Node, NodeStatus, State, pushed_rows, reworded};
+use unum_catalog::{Node, NodeStatus, State, pushed_rows};
 use unum_proto::model::{NodeDescription, NodeKey, TableName, ValueRef};
 use unum_proto::schemas::SOURCES;
 use unum_proto::schemas::collectors::{CAPABILITY, RUNS};
@@ -113,7 +113,7 @@ fn reported(state: &State, node: &Node, name: &str, collector: &Collector) -> Op
     if run.state == RunState::Ok
         && let Some(refusal) = state.problems_of(node).iter().find(|refusal| refusal.table == name)
     {
-        (run.state, run.message) = (RunState::Failed, Some(reworded(&refusal.why)));
+        (run.state, run.message) = (RunState::Failed, Some(refusal.why.clone()));
     }
     Some(run)
 }

@@ -160,7 +160,7 @@ fn conformed_table(table: TableSnapshot) -> Result<TableSnapshot, String> {
             }
             let names: Vec<_> = own.columns.iter().map(|column| column.name.as_str()).collect();
             return Err(format!(
-                "{name} has no column {}; its columns are Unum's own: {}; push under another table name",
+                "built-in table {name} has no column {}; use its columns ({}) or push under another table name",
                 column.name,
                 names.join(", ")
             ));
@@ -168,7 +168,7 @@ fn conformed_table(table: TableSnapshot) -> Result<TableSnapshot, String> {
         let of = known.data_type;
         if let Some(value) = table.rows.iter().filter_map(|row| row.get(position)).find(|value| !value.fits(of)) {
             return Err(format!(
-                "{name}.{} is {of}, Unum's own column, and this push has {}; send {of}, or push under another table name",
+                "built-in column {name}.{} is {of}, but this push has {}; send {of}, or push under another table name",
                 column.name,
                 shown(value)
             ));
@@ -262,11 +262,11 @@ mod tests {
     #[test]
     fn other_columns_and_wider_types_are_refused() {
         for (column, value, part) in [
-            ("speed", Value::Int64(1), "load has no column speed; its columns are Unum's own: device_type"),
+            ("speed", Value::Int64(1), "load has no column speed; use its columns (device_type"),
             (
                 "value",
                 Value::Bytes(vec![1]),
-                "load.value is TEXT, Unum's own column, and this push has Bytes([1]) of type BLOB",
+                "load.value is TEXT, but this push has Bytes([1]) of type BLOB",
             ),
         ] {
             let of = value.data_type().unwrap();

@@ -40,7 +40,7 @@ use futures::StreamExt as _;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use unum_catalog::{Proposal, reworded};
+use unum_catalog::Proposal;
 use unum_common::clock;
 use unum_common::disk::DiskSpace;
 use unum_common::fault_injection::{Bug, planted};
@@ -195,16 +195,7 @@ impl IngestService {
 
     /// Ingests a push without authorization. Frontends use [`Self::push_as`].
     pub async fn push(&self, push: impl Into<DeltaPush>, address: &str) -> Outcome {
-        let mut outcome = self.submit(push.into(), address).await?;
-        match &mut outcome {
-            PushOutcome::Accepted { refused, .. } => refused.iter_mut().for_each(|one| one.why = reworded(&one.why)),
-            PushOutcome::Refused { message } => *message = reworded(message),
-            PushOutcome::RowsNeeded => {}
-        }
-        Ok(outcome)
-    }
-
-    async fn submit(&self, mut message: DeltaPush, address: &str) -> Outcome {
+        let mut message = push.into();
         let DeltaPush { push, deltas, .. } = &mut message;
         self.limits.get().check_rates(&self.rates, &push.node.key, address)?;
         let mut notes = timestamps::without_impossible(push);

@@ -1,6 +1,6 @@
 //! `unum.cluster_agents`: problems with node publishers, as recorded in the catalog.
 
-use unum_catalog::{Node, NodeStatus, Publisher, Rival, State, reworded};
+use unum_catalog::{Node, NodeStatus, Publisher, Rival, State};
 use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
@@ -53,7 +53,7 @@ fn refused_tables(state: &State, node: &Node) -> Vec<Row> {
         let problem = Problem {
             kind: if table.is_some() { "table refused" } else { "not read" },
             table,
-            message: reworded(&refusal.why),
+            message: refusal.why.clone(),
             at_us: node.received_at_us,
             revision: Some(node.revision),
         };

@@ -41,7 +41,7 @@ impl State {
     }
 
     /// The values of a key for a node type, newest first.
-    pub(in crate::config) fn type_values_of(
+    pub(crate) fn type_values_of(
         &self,
         node_type: &NodeName,
         key: &str,
@@ -62,17 +62,17 @@ impl State {
     }
 
     /// Whether a new node would inherit a value of this change.
-    pub(in crate::config) fn is_inherited(&self, id: ChangeId) -> bool {
+    pub(crate) fn is_inherited(&self, id: ChangeId) -> bool {
         self.newest_type_changes(1).contains(&id)
     }
 
     /// The finished changes that are evicted last.
-    pub(in crate::config) fn retained_changes(&self) -> BTreeSet<ChangeId> {
+    pub(crate) fn retained_changes(&self) -> BTreeSet<ChangeId> {
         self.newest_type_changes(RETAINED_PER_SETTING)
     }
 
     /// The change and holder of each type value that satisfies `is_one`.
-    pub(in crate::config) fn type_values_where(
+    pub(crate) fn type_values_where(
         &self,
         is_one: &dyn Fn(ChangeId, &Setting) -> bool,
     ) -> Vec<(ChangeId, Setting)> {
@@ -97,14 +97,14 @@ impl State {
 
 impl Transition<'_> {
     /// Notifies the types that have a value of a change. Its phase and stage decide which of their nodes inherit it.
-    pub(in crate::config) fn notify_inheritors_at_level_4(&mut self, id: ChangeId) {
+    pub(crate) fn notify_inheritors_at_level_4(&mut self, id: ChangeId) {
         let own = self.state.held_type_values.keys().filter(|(_, _, change)| *change == id);
         self.affected.types.extend(own.map(|(node_type, _, _)| node_type.clone()));
     }
 
     /// Records the type values of a new change, and removes those of the change that it rolls back.
-    pub(in crate::config) fn record_type_values(&mut self, id: ChangeId, kind: Kind, mut is_for_types: bool) {
-        if self.state.level() < FeatureLevel::V4 {
+    pub(crate) fn record_type_values(&mut self, id: ChangeId, kind: Kind, mut is_for_types: bool) {
+        if !self.state.apply_rules().has_type_values() {
             return;
         }
         let targets = self.state.config.targets.get(&id).cloned().unwrap_or_default();
@@ -136,7 +136,7 @@ impl Transition<'_> {
     }
 
     /// Removes the type value of a change once all its nodes have rejected it.
-    pub(in crate::config) fn remove_type_value_if_rejected(&mut self, id: ChangeId, rejected: &Setting) {
+    pub(crate) fn remove_type_value_if_rejected(&mut self, id: ChangeId, rejected: &Setting) {
         let Setting { node, key } = rejected;
         let of_type = self.state.held_type_values.get(&(node.node_type.clone(), key.clone(), id));
         if let Some(TypeValue { holder, .. }) = of_type.filter(|_| self.state.is_rejected_by_all(id, rejected)) {
@@ -144,7 +144,7 @@ impl Transition<'_> {
         }
     }
 
-    pub(in crate::config) fn remove_type_values(&mut self, values: Vec<(ChangeId, Setting)>) {
+    pub(crate) fn remove_type_values(&mut self, values: Vec<(ChangeId, Setting)>) {
         for (change, holder) in values {
             let details = self.state.target_details(change, &holder).cloned().unwrap_or_default();
             self.put_details(change, &holder, TargetDetails { type_value: None, ..details });

@@ -12,7 +12,7 @@ use crate::config::change::{ConfigDone, ConfigIntent, ConfigProposal, ConfigRefu
 use crate::config::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Kind, Setting, Target, TargetState};
 
 impl Transition<'_> {
-    pub(in crate::config) fn begin_at_level_4(
+    pub(crate) fn begin_at_level_4(
         &mut self,
         proposal: ConfigProposal,
     ) -> Result<ConfigDone, ConfigRefusal> {
@@ -26,7 +26,7 @@ impl Transition<'_> {
                 // In a large fleet, some node's settings are always changing. A selection by type does not depend on
                 // their values.
                 let has_moved = self.state.config.version != seen;
-                if has_moved && !(is_for_types && self.state.level() >= FeatureLevel::V4) {
+                if has_moved && !(is_for_types && self.state.apply_rules().has_type_values()) {
                     return Err(ConfigRefusal::Moved);
                 }
                 (Kind::Set, canaries, enforce, self.targets_of(assignments, if_revision, has_moved)?)
@@ -96,7 +96,7 @@ impl Transition<'_> {
         Ok(())
     }
 
-    pub(in crate::config) fn record_outcome_at_level_4(
+    pub(crate) fn record_outcome_at_level_4(
         &mut self,
         change: ChangeId,
         setting: Setting,
@@ -110,7 +110,7 @@ impl Transition<'_> {
             TargetState::Pending | TargetState::Decided(ConfigOutcome::Failed(_)) => attempt > target.attempts,
             // A restarted node no longer accepts a value that it once applied.
             TargetState::Decided(ConfigOutcome::Applied) => {
-                self.state.level() >= FeatureLevel::V4
+                self.state.apply_rules().reopens_applied_targets()
                     && attempt > target.attempts
                     && matches!(outcome, ConfigOutcome::Failed(_) | ConfigOutcome::Rejected(_))
                     && self.state.is_desired(change, &setting)
@@ -132,14 +132,14 @@ impl Transition<'_> {
         true
     }
 
-    pub(in crate::config) fn forget_setting_at_level_4(&mut self, nodes: &Nodes, key: &str) -> Result<(), String> {
+    pub(crate) fn forget_setting_at_level_4(&mut self, nodes: &Nodes, key: &str) -> Result<(), String> {
         let of_types = self.state.type_values_reset_by(nodes, key);
         self.forget_own_values(key, self.state.settings_reset_by(nodes, key), !of_types.is_empty())?;
         self.remove_type_values(of_types);
         Ok(())
     }
 
-    pub(in crate::config) fn purge_type_values_at_level_4(&mut self) {
+    pub(crate) fn purge_type_values_at_level_4(&mut self) {
         let state = &*self.state;
         let superseded = state.type_values_where(&|id, Setting { node, key }| {
             state.type_values_of(&node.node_type, key).any(|(newer, _)| newer > id && state.is_released(newer))

@@ -20,7 +20,7 @@ const PRUNED_TARGETS: usize = 1_000;
 
 impl State {
     /// Every value that a node should be running with, including those that it has reported, ordered by change and key.
-    pub(in crate::config) fn current_values_at_level_4(&self, node: &NodeKey) -> Vec<DesiredValue> {
+    pub(crate) fn current_values_at_level_4(&self, node: &NodeKey) -> Vec<DesiredValue> {
         let own = self.config.desired.get(node).into_iter().flatten();
         let mut current: BTreeMap<&str, Desired> =
             own.map(|(key, desired)| (key.as_str(), Desired::clone(desired))).collect();
@@ -37,7 +37,7 @@ impl State {
     }
 
     /// The type's value for a node, if it is newer than the node's own.
-    pub(in crate::config) fn inherited(&self, setting: &Setting) -> Option<Desired> {
+    pub(crate) fn inherited(&self, setting: &Setting) -> Option<Desired> {
         let own = self.config.desired_of(setting).map(|own| own.change);
         self.inheritable(setting).next().filter(|of_type| Some(of_type.change) > own)
     }
@@ -73,7 +73,7 @@ impl State {
 
 impl Transition<'_> {
     /// If a report concerns a value that the node inherits, makes the node a pending target, which the report decides.
-    pub(in crate::config) fn join_inherited_change(&mut self, change: ChangeId, setting: &Setting, attempt: u32) {
+    pub(crate) fn join_inherited_change(&mut self, change: ChangeId, setting: &Setting, attempt: u32) {
         let Some(Desired { value, .. }) = self.state.inherited(setting).filter(|of_type| of_type.change == change)
         else {
             return;
