@@ -21,6 +21,8 @@ impl FeatureLevel {
     pub const V5: Self = Self(5);
     /// The lowest level at which this build's publishers push. A replica of the previous release can serve at it.
     pub const PUBLISHER_MIN: Self = Self::V4;
+    /// The level of the previous release. A replica serves at no lower one, and raises a cluster to it by itself.
+    pub const FLOOR: Self = Self::V5;
     /// The highest level that this build supports.
     pub const NEWEST: Self = Self::V5;
 

@@ -223,8 +223,7 @@ impl<O> Proposal<O> {
 
     /// Commits `entry` to the audit log together with the change. Call it after [`Proposal::by`].
     #[must_use]
-    pub fn audited(self, entry: Option<AuditEntry>) -> Self {
-        let Some(entry) = entry else { return self };
+    pub fn audited(self, entry: AuditEntry) -> Self {
         Self { command: Command::Audited { entry, command: Box::new(self.command) }, ..self }
     }
 

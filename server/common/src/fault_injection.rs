@@ -40,8 +40,6 @@ pub enum Bug {
     IgnoreRevision,
     /// A refusal that feature level 1 stores as text is reworded.
     RewordRefusal,
-    /// A command of the newest feature level is written before the upgrade is finalized.
-    UngatedCommand,
     /// A delta is applied to whatever rows are stored.
     WrongBase,
     /// A rollout starts its third stage together with the second.
@@ -56,7 +54,7 @@ pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
 #[cfg(any(debug_assertions, feature = "planted-bugs"))]
 impl Bug {
-    const ALL: [(&'static str, Self); 21] = [
+    const ALL: [(&'static str, Self); 20] = [
         ("skip-barrier", Self::SkipBarrier),
         ("reuse-round", Self::ReuseRound),
         ("trust-own-lead", Self::TrustOwnLead),
@@ -74,7 +72,6 @@ impl Bug {
         ("diverge", Self::Diverge),
         ("ignore-revision", Self::IgnoreRevision),
         ("reword-refusal", Self::RewordRefusal),
-        ("ungated-command", Self::UngatedCommand),
         ("wrong-base", Self::WrongBase),
         ("skip-stage", Self::SkipStage),
         ("skip-run", Self::SkipRun),

@@ -20,15 +20,31 @@ pub struct TaskGroup {
     stop: CancellationToken,
     tracker: TaskTracker,
     died: Arc<watch::Sender<Option<String>>>,
+    /// If set, the tasks of this handle begin when it is cancelled.
+    gate: Option<CancellationToken>,
 }
 
 impl Default for TaskGroup {
     fn default() -> Self {
-        Self { stop: CancellationToken::new(), tracker: TaskTracker::new(), died: Arc::new(watch::Sender::new(None)) }
+        let died = Arc::new(watch::Sender::new(None));
+        Self { stop: CancellationToken::new(), tracker: TaskTracker::new(), died, gate: None }
     }
 }
 
 impl TaskGroup {
+    /// Returns a handle to this group whose tasks begin only when `condition` has completed.
+    #[must_use]
+    pub fn after(&self, name: &'static str, condition: impl Future<Output = ()> + Send + 'static) -> Self {
+        let gate = CancellationToken::new();
+        let gated = Self { gate: Some(gate.clone()), ..self.clone() };
+        self.spawn(name, async move {
+            condition.await;
+            gate.cancel();
+            std::future::pending().await
+        });
+        gated
+    }
+
     /// Spawns a task that is aborted when the group stops.
     pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.watch(name, Duration::ZERO, task);
@@ -40,8 +56,13 @@ impl TaskGroup {
     }
 
     fn watch(&self, name: &'static str, grace: Duration, task: impl Future<Output = ()> + Send + 'static) {
-        let (stop, died) = (self.stop.clone(), Arc::clone(&self.died));
+        let (stop, died, gate) = (self.stop.clone(), Arc::clone(&self.died), self.gate.clone());
         self.tracker.spawn(async move {
+            if let Some(gate) = gate
+                && stop.run_until_cancelled(gate.cancelled()).await.is_none()
+            {
+                return;
+            }
             // Spawn it separately, so that a panic surfaces as a `JoinError`.
             let mut task = AbortOnDropHandle::new(tokio::spawn(task));
             tokio::select! {
@@ -94,6 +115,16 @@ mod tests {
             assert!(group.died().await.starts_with("task pump "));
             group.stop().await;
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn gated_tasks_begin_after_their_condition_and_do_not_delay_a_stop() {
+        let (group, started) = (TaskGroup::default(), tokio::time::Instant::now());
+        group.after("never", std::future::pending()).spawn("early", async {});
+        group.after("delay", tokio::time::sleep(Duration::from_secs(5))).spawn("late", async {});
+        assert_eq!(group.died().await, "task late ended");
+        assert_eq!(started.elapsed().as_secs(), 5);
+        group.stop().await;
     }
 
     #[tokio::test]

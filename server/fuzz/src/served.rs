@@ -86,7 +86,7 @@ impl Served {
             Authenticator { certificates: None, revocations: Revocations::default(), log_ins: log_ins.clone() };
         let of_mysql = mysql::Services { queries: query.clone(), doorkeeper };
         let services = Services {
-            upgrades: UpgradeService::new(group.clone(), audit, None),
+            upgrades: UpgradeService::new(group.clone(), audit),
             group: group.clone(),
             ingest,
             query,

@@ -49,7 +49,7 @@ impl Writer {
         if self.store.has(sample) {
             return Ok(());
         }
-        // Replicas exchange files, and those of 0.3.0 read only rows.
+        // A sample that is replayed from an old log must get the layout that other members may have stored.
         let layout = if state.level() >= FeatureLevel::V4 { Layout::Cells } else { Layout::Rows };
         let base = previous.filter(|(_, own)| *own == layout).map(|(base, _)| base).filter(|base| {
             base.id == sample.id - 1 && block_of(base.id) == block_of(sample.id) && self.store.has_sample_files(*base)

@@ -7,7 +7,6 @@ mod queue;
 
 use std::time::Duration;
 
-use futures::future::join_all;
 use unum_catalog::{Command, Outcome, Proposal};
 use unum_common::clock;
 use unum_proto::model::FeatureLevel;
@@ -17,10 +16,6 @@ use self::queue::{CloseOnDrop, Waiting};
 use crate::error::ProposeError;
 use crate::group::Group;
 use crate::propose::read;
-
-/// The most writes in a batch below feature level 4. A follower forwards each in a call of its own, and must leave
-/// streams of its connection to pushes and reads.
-const SEPARATE_WRITES_MAX: usize = 128;
 
 /// The time after which a batch's outcome is reported as unknown.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,18 +45,10 @@ impl Group {
         let _queue = CloseOnDrop(&self.node_writes);
         loop {
             self.node_writes.arrival().await;
-            let shares_entry = self.newest.state().level() >= FeatureLevel::V4;
-            let batch = self.node_writes.take(if shares_entry { Command::BATCHED_MAX } else { SEPARATE_WRITES_MAX });
-            let is_burst = shares_entry && batch.len() > 1;
-            let written = async {
-                if is_burst {
-                    self.write_together(batch).await;
-                } else {
-                    join_all(batch.into_iter().map(|write| self.write_together(vec![write]))).await;
-                }
-            };
+            let batch = self.node_writes.take(Command::BATCHED_MAX);
+            let is_burst = batch.len() > 1;
             tokio::select! {
-                () = written => {}
+                () = self.write_together(batch) => {}
                 () = self.node_writes.refuse_late() => {}
             }
             // Without a leader, a batch fails without waiting, and the election needs this thread.
@@ -90,10 +77,6 @@ impl Group {
                 let why = format!("a batch of {} writes has the outcomes {outcomes:?}", answers.len());
                 vec![Err(ProposeError::OutcomeUnknown(why)); answers.len()]
             }
-            // The writes are valid. A leader refuses their batch if it applies the feature level after this replica.
-            Err(ProposeError::Refused(why)) if answers.len() > 1 => {
-                vec![Err(ProposeError::Unavailable(why)); answers.len()]
-            }
             Err(error) => vec![Err(error); answers.len()],
         };
         for (answer, outcome) in answers.into_iter().zip(outcomes) {
@@ -120,24 +103,11 @@ impl Group {
 
 #[cfg(test)]
 mod tests {
+    use futures::future::join_all;
     use unum_proto::model::{Evidence, Instance, NodeKey, Registered, Registration};
 
     use super::*;
     use crate::test_util::group_of_one;
-
-    async fn group_at(level: u32) -> Group {
-        let group = group_of_one().await;
-        for level in 2..=level {
-            let proposal = Proposal::set_level(0, FeatureLevel::new(level));
-            let is_set = async {
-                while group.propose(&proposal).await.is_err() {
-                    tokio::task::yield_now().await;
-                }
-            };
-            tokio::time::timeout(Duration::from_secs(10), is_set).await.unwrap();
-        }
-        group
-    }
 
     /// Registers the nodes concurrently. Returns their epochs, and the number of log entries that this took.
     async fn register(group: &Group, ids: impl Iterator<Item = usize>) -> (Vec<u64>, u64) {
@@ -155,35 +125,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn concurrent_writes_share_entries_at_level_4() {
-        let group = group_at(4).await;
+    async fn concurrent_writes_share_entries() {
+        let group = group_of_one().await;
         assert_eq!(register(&group, 0..1).await.1, 1);
         assert_eq!(register(&group, 0..1_500).await.1, 2);
         assert_eq!(group.newest.state().publishers.len(), 1_500);
     }
 
     #[tokio::test]
-    async fn each_write_has_its_own_entry_below_level_4() {
-        let group = group_at(3).await;
-        assert_eq!(register(&group, 0..300).await.1, 300);
-        assert_eq!(group.newest.state().publishers.len(), 300);
-    }
-
-    #[tokio::test]
     async fn registrations_of_one_node_get_different_revisions() {
-        let group = group_at(4).await;
+        let group = group_of_one().await;
         let first = group.newest.state().revision + 1;
         assert_eq!(register(&group, [1, 1, 2, 1].into_iter()).await, (vec![first, first + 1, first, first + 2], 3));
     }
 
-    #[tokio::test]
-    async fn writes_can_be_retried_if_the_leader_refuses_their_batch() {
-        let (group, writes) = (group_at(3).await, NodeWrites::default());
-        let release = Command::Release { at_us: 0, node: NodeKey::parse("web", "a").unwrap(), epoch: 1 };
-        let answers = [(); 2].map(|()| writes.enqueue(&release).unwrap());
-        group.write_together(writes.take(2)).await;
-        for answer in answers {
-            assert!(matches!(answer.await, Ok(Err(ProposeError::Unavailable(_)))));
-        }
-    }
 }

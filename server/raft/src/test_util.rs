@@ -4,15 +4,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use unum_catalog::Proposal;
 use unum_common::tunable::Tunable;
-use unum_proto::model::ClusterId;
+use unum_proto::model::{ClusterId, FeatureLevel};
 use unum_storage::{Identity, MemoryEngine, Store, StoreId};
 
 use crate::group::{Group, Options, Timing};
 use crate::log::compaction::Bounds;
 
-/// Starts a single-replica group that runs no background task except the one for node writes.
+/// Starts a single-replica group at the newest feature level. It runs no background task except the one for node writes.
 pub async fn group_of_one() -> Group {
+    let group = group_at_level_1().await;
+    while !group.leads() {
+        tokio::task::yield_now().await;
+    }
+    for level in 2..=FeatureLevel::NEWEST.get() {
+        group.propose(&Proposal::set_level(0, FeatureLevel::new(level))).await.unwrap().unwrap();
+    }
+    group
+}
+
+/// Like [`group_of_one`], before its level is raised.
+pub async fn group_at_level_1() -> Group {
     let bounds = Bounds { snapshot_entries: 100, snapshot_bytes: 1 << 20, kept_entries: 100, kept_bytes: 1 << 20 };
     let options = Options {
         founders: BTreeMap::from([(1.into(), "127.0.0.1:1".to_owned())]),

@@ -76,7 +76,7 @@ pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String
     // Do not fence the cluster that the backup came from, because this restore may be only a drill.
     let id = reader.header().cluster.parse().context("the backup's cluster ID is invalid")?;
     let old = OldCluster { id, is_fenced: false };
-    replica.begin_with(state, HistorySource::Backup(Box::new(reader)), was_secured, None, old).await
+    replica.begin_with(state, HistorySource::Backup(Box::new(reader)), was_secured, FeatureLevel::FLOOR, old).await
 }
 
 /// The cluster that a new cluster's data comes from.
@@ -255,8 +255,8 @@ impl Survey {
         let old = OldCluster { id: best.identity.cluster_id, is_fenced: !best.is_left_behind };
         // Start a cluster imported from data format 1 at the newest feature level, because it has no earlier version to
         // roll back to.
-        let initial_level = best.format_1_addresses.map(|_| FeatureLevel::NEWEST);
-        replica.begin_with(best.state, best.history, self.was_secured, initial_level, old).await
+        let level = if best.format_1_addresses.is_some() { FeatureLevel::NEWEST } else { FeatureLevel::FLOOR };
+        replica.begin_with(best.state, best.history, self.was_secured, level, old).await
     }
 }
 
@@ -277,15 +277,16 @@ impl NewReplica {
         mut state: State,
         history: HistorySource,
         was_secured: bool,
-        initial_level: Option<FeatureLevel>,
+        level: FeatureLevel,
         old: OldCluster,
     ) -> anyhow::Result<String> {
         let addr = self.addr()?;
         // A random ID distinguishes even clusters restored from the same state.
         let cluster = ClusterId::from(rand::random::<NonZeroU64>());
-        let revision = u64::try_from(clock::now_us() / US_PER_REVISION).unwrap_or(0).max(state.revision + 1);
         let described =
             format!("{} nodes, {} tables, state hash {:016x}", state.nodes.len(), state.tables.len(), state.hash());
+        state.raise_level_offline(level, clock::now_us());
+        let revision = u64::try_from(clock::now_us() / US_PER_REVISION).unwrap_or(0).max(state.revision + 1);
         // The surviving directories of a recovery are as recent as the nodes, but a backup may be much older.
         let is_backup = matches!(history, HistorySource::Backup(_));
         let held = if is_backup { hold_changes(&mut state) } else { String::new() };
@@ -300,7 +301,7 @@ impl NewReplica {
         let samples = tokio::task::spawn_blocking(move || history.install(&index, &to, key.as_ref())).await?;
         let samples = samples.context("cannot restore the history")?;
         seed(self.id, addr.clone(), dir.store.clone(), state, revision, &unfinished).await?;
-        dir.claim(cluster, self.id, &BTreeMap::new(), initial_level).await?;
+        dir.claim(cluster, self.id, &BTreeMap::new(), None).await?;
         if old.is_fenced {
             dir.supersede(old.id).await?;
         } else {
@@ -338,15 +339,9 @@ fn hold_changes(state: &mut State) -> String {
         return String::new();
     }
     let ids = changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let consequence = match state.level() >= FeatureLevel::V4 {
-        true => "each is held until you run RESUME CHANGE id",
-        false => {
-            "below feature level 4 they cannot be held, so keep the agents stopped until you have reviewed config_changes"
-        }
-    };
     format!(
         "warning: the backup has open or enforced configuration changes ({ids}), which may be older than the nodes' \
-         settings; {consequence} (docs/BACKUP.md#after-a-restore)\n"
+         settings; each is held until you run RESUME CHANGE id (docs/BACKUP.md#after-a-restore)\n"
     )
 }
 

@@ -23,6 +23,7 @@ pub use self::listeners::Listeners;
 use crate::config::settings::Settings;
 use crate::config::{File, Options};
 use crate::service::alerts;
+use crate::service::cluster::floor::Floor;
 use crate::service::query::Threads;
 use crate::telemetry::Telemetry;
 
@@ -36,6 +37,7 @@ const RESPONDS_WITHIN: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct Replica {
     group: Group,
+    floor: Floor,
     settings: Settings,
     disk: DiskSpace,
     tasks: TaskGroup,
@@ -92,6 +94,7 @@ impl Replica {
             biased;
             // Prefer Raft's error: other tasks may have died as a consequence.
             failure = self.group.failed() => failure.into(),
+            refusal = self.floor.refusal() => refusal.into(),
             why = self.tasks.died() => anyhow::Error::msg(why),
         }
     }

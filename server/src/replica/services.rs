@@ -42,7 +42,10 @@ pub(super) struct Context<'a> {
     pub(super) disk: &'a DiskSpace,
     pub(super) group: &'a Group,
     pub(super) raft_thread: Handle,
+    /// Raft, the servers, and the probes of this replica and its peers.
     pub(super) tasks: &'a TaskGroup,
+    /// The tasks that change the catalog or the history. They begin at the floor.
+    pub(super) service_tasks: &'a TaskGroup,
 }
 
 pub(super) struct Started {
@@ -53,11 +56,12 @@ pub(super) struct Started {
 
 impl Context<'_> {
     pub(super) async fn start_services(&self, threads: Threads, settings: Settings) -> anyhow::Result<Started> {
-        let Self { options, disk, group, tasks, .. } = *self;
+        let Self { options, disk, group, tasks, service_tasks, .. } = *self;
         let history = self.open_history().await?;
         self.maintain_certificates();
+        self.monitor_health();
         self.maintain_catalog();
-        history.start(tasks);
+        history.start(service_tasks);
 
         let (ingest, run_ingest) = IngestService::new(group.clone(), disk.clone(), options.tunables.limits.clone());
         // Few batches are in flight, so the write rate would fall with the time that they wait behind clients' tasks.
@@ -72,13 +76,12 @@ impl Context<'_> {
         let (live, hub) = LiveQueries::new(query.clone(), tasks.stopping());
         tasks.spawn_graceful("live queries", hub);
         let guards = rollout::Rounds::default();
-        tasks.spawn("rollout guard", rollout::run(group.clone(), query.clone(), guards.clone()));
-        rules::start_evaluation(tasks, group, query.clone(), history.clone(), guards);
+        service_tasks.spawn("rollout guard", rollout::run(group.clone(), query.clone(), guards.clone()));
+        rules::start_evaluation(service_tasks, group, query.clone(), history.clone(), guards);
 
         let admin = AdminService::new(group.clone(), audit.clone());
         self.monitor_peers_and_load(&admin, &ingest, settings);
-        let upgrades = UpgradeService::new(group.clone(), audit.clone(), self.data_dir.initial_level()?);
-        tasks.spawn("initial feature level", upgrades.clone().initialize());
+        let upgrades = UpgradeService::new(group.clone(), audit.clone());
         let config = ConfigService::new(group.clone());
         tasks.spawn("isolation", config.isolation.clone().run(group.clone()));
         let revocations = Revocations::of(group.clone());
@@ -124,14 +127,18 @@ impl Context<'_> {
         self.tasks.spawn("certificates", unum_sdk::keep_up(certificates));
     }
 
-    fn maintain_catalog(&self) {
+    fn monitor_health(&self) {
         let Self { options, disk, group, tasks, .. } = *self;
-        let tunables = &options.tunables;
         tasks.spawn("disk space", disk.clone().watch());
+        let (limits, certificates) = (options.tunables.limits.clone(), options.certificates.clone());
+        tasks.spawn("health", health::run(group.clone(), disk.clone(), limits, certificates));
+    }
+
+    fn maintain_catalog(&self) {
+        let Self { options, disk, group, service_tasks: tasks, .. } = *self;
+        let tunables = &options.tunables;
         tasks.spawn("disk use", defrag::run(group.clone(), disk.clone(), tunables.disk_spare_bytes.clone()));
         tasks.spawn("liveness", liveness::run(group.clone(), disk.clone()));
-        let certificates = options.certificates.clone();
-        tasks.spawn("health", health::run(group.clone(), disk.clone(), tunables.limits.clone(), certificates));
         tasks.spawn("unfinished", upload_gc::run(group.clone()));
         tasks.spawn("reaper", node_gc::run(group.clone(), tunables.reap_after.clone()));
         tasks.spawn("pruner", past_gc::run(group.clone(), tunables.limits.clone(), tunables.reap_after.clone()));
@@ -153,6 +160,6 @@ impl Context<'_> {
             peers: admin.peers.clone(),
             pace_max: Box::new(move || settings.pace_max()),
         };
-        tasks.spawn("pace", run_on(self.raft_thread.clone(), pace::run(group.clone(), inputs)));
+        self.service_tasks.spawn("pace", run_on(self.raft_thread.clone(), pace::run(group.clone(), inputs)));
     }
 }

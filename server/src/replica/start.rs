@@ -16,6 +16,7 @@ use crate::config::settings::{Settings, apply_settings};
 use crate::config::{Entry, Options};
 use crate::self_report::{self, OwnTables};
 use crate::service::alerts;
+use crate::service::cluster::floor::Floor;
 use crate::service::query::Threads;
 use crate::telemetry::Telemetry;
 
@@ -43,6 +44,8 @@ pub(super) async fn start(
     let raft_thread = DedicatedRuntime::start("unum-raft").context("cannot start the Raft thread")?;
     let peers = peers.moved_to(&raft_thread.handle()).context("cannot move the peer port to the Raft thread")?;
     let (group, raft_tasks) = start_raft(&options, &storage, &raft_thread).await?;
+    let floor = Floor::new(group.clone(), storage.data_dir.initial_level()?);
+    floor.check_members().await?;
     if options.is_insecure && !addresses.are_loopback() {
         tracing::warn!("started with --insecure: authentication is disabled and every client has full access");
         group.raise(AlarmKind::Insecure, Some(0));
@@ -52,6 +55,8 @@ pub(super) async fn start(
     let disk = DiskSpace::new(&options.data_dir, options.tunables.disk_reserve_bytes.clone());
     let query_threads = QueryThreads(Threads::new().context("cannot start the query threads")?);
     let (tasks, settings) = (TaskGroup::default(), Settings::new(options.clone()));
+    let at_floor = group.clone();
+    let service_tasks = tasks.after("feature level", async move { at_floor.wait_for_floor().await });
     let context = Context {
         options: &options,
         addresses,
@@ -60,6 +65,7 @@ pub(super) async fn start(
         group: &group,
         raft_thread: raft_thread.handle(),
         tasks: &tasks,
+        service_tasks: &service_tasks,
     };
     let Started { services, live, logs } = context.start_services(query_threads.0.clone(), settings.clone()).await?;
 
@@ -72,8 +78,9 @@ pub(super) async fn start(
         tasks.spawn(name, task);
     }
     let own_tables = OwnTables::new(group.clone(), identity.store_id, logs, settings.clone());
-    tasks.spawn("own publisher", self_report::run(options.clone(), addresses.clients, own_tables, program.clone()));
-    services.upgrades.wait_until_initialized().await;
+    service_tasks.spawn("own publisher", self_report::run(options.clone(), addresses.clients, own_tables, program.clone()));
+    tasks.spawn("raise to the floor", floor.clone().run());
+    floor.wait_before_serving().await?;
 
     context.serve_http(http, &clients, &services, live.clone(), telemetry);
     if let Some(mysql) = mysql {
@@ -84,6 +91,7 @@ pub(super) async fn start(
 
     let replica = Replica {
         group,
+        floor,
         settings,
         disk,
         tasks,

@@ -1,6 +1,8 @@
 //! The layers of the agent. `client/agent/src/lib.rs` describes them.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use crate::product_code;
 
 /// Tests run in the package's directory.
 const SOURCE: &str = "../client/agent/src";
@@ -10,26 +12,6 @@ const LAYERS: [&[&str]; 5] =
     [&["setup"], &["runtime"], &["engines"], &["readers", "transaction", "config"], &["source"]];
 
 const DATABASE_KINDS: [&str; 7] = ["Mysql", "Postgres", "Redis", "Tidb", "Pd", "Tikv", "Prometheus"];
-
-/// The Rust files of a module with their code, without comments and tests.
-fn code_of(directory: &Path) -> std::io::Result<Vec<(PathBuf, String)>> {
-    let mut files = Vec::new();
-    for entry in directory.read_dir()? {
-        let path = entry?.path();
-        if path.file_stem().is_some_and(|name| name == "tests") {
-            continue;
-        }
-        if path.is_dir() {
-            files.extend(code_of(&path)?);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = std::fs::read_to_string(&path)?;
-            let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-            let lines: Vec<_> = product.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
-            files.push((path, lines.join("\n")));
-        }
-    }
-    Ok(files)
-}
 
 /// The top-level modules that the code names, also in `crate::{a, b::c}`.
 fn modules_in(code: &str) -> Vec<&str> {
@@ -46,7 +28,7 @@ fn each_layer_uses_only_those_below_it() -> std::io::Result<()> {
     for (depth, layer) in LAYERS.iter().enumerate() {
         for module in *layer {
             let forbidden = LAYERS[..=depth].concat();
-            for (path, code) in code_of(&Path::new(SOURCE).join(module))? {
+            for (path, code) in product_code(&Path::new(SOURCE).join(module))? {
                 let used = modules_in(&code).into_iter().filter(|used| used != module && forbidden.contains(used));
                 violations.extend(used.map(|used| format!("{} uses {used}", path.display())));
             }
@@ -74,7 +56,7 @@ fn only_engines_select_by_kind_of_database() -> std::io::Result<()> {
         DATABASE_KINDS.iter().any(names_kind) || code.contains("source::Kind::") || code.contains(".name() == \"")
     };
     let (mut inside, mut outside) = (0, Vec::new());
-    for (path, _) in code_of(Path::new(SOURCE))?.into_iter().filter(|(_, code)| selects(code)) {
+    for (path, _) in product_code(Path::new(SOURCE))?.into_iter().filter(|(_, code)| selects(code)) {
         match path.starts_with(Path::new(SOURCE).join("engines")) {
             true => inside += 1,
             false => outside.push(path),

@@ -1,9 +1,34 @@
-//! Structural checks that Cargo cannot make: the layers inside crates, and branching on message text.
+//! Structural checks that Cargo cannot make: the layers inside crates, old feature levels, and branching on message text.
 
 mod agent_layers;
+mod floor;
 mod message_text;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+/// The directories and files, without their extensions, that hold no product code in Rust.
+const NOT_PRODUCT: [&str; 7] = ["tests", "test_util", "compatibility", "fuzz", "benches", "target", "node_modules"];
+
+/// The Rust files under a directory with their code, without comments and tests.
+fn product_code(directory: &Path) -> std::io::Result<Vec<(PathBuf, String)>> {
+    let mut files = Vec::new();
+    for entry in directory.read_dir()? {
+        let path = entry?.path();
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        if NOT_PRODUCT.contains(&&*name) || name.ends_with("_tests") {
+            continue;
+        }
+        if path.is_dir() {
+            files.extend(product_code(&path)?);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(&path)?;
+            let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+            let lines: Vec<_> = product.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+            files.push((path, lines.join("\n")));
+        }
+    }
+    Ok(files)
+}
 
 /// The Rust files under `path` whose code contains `text`.
 fn files_containing(path: &Path, text: &str) -> std::io::Result<Vec<String>> {

@@ -72,7 +72,7 @@ mod tests {
         let names = vec![name.parse().unwrap()];
         let change = AccountChange::Create { names, kind: Kind::Role, if_not_exists: false, password: None };
         let entry = AuditEntry { replica: 1, statement: name.into(), ..AuditEntry::default() };
-        let proposal = Proposal::change(at_us, key.into(), CatalogChange::Account(change)).audited(Some(entry));
+        let proposal = Proposal::change(at_us, key.into(), CatalogChange::Account(change)).audited(entry);
         state.apply_entry(state.revision + 1, &proposal.command().encode().unwrap()).unwrap();
         state.tables.values().map(|table| table.rows()).sum()
     }

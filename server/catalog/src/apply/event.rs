@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn audited_event_requires_feature_level_3() {
         let proposal = Proposal::stored_change(0, "k".into(), Kind::RecordEvent(RecordEvent::default()));
-        let entry = proposal.audited(Some(Default::default())).command().encode().unwrap();
+        let entry = proposal.audited(Default::default()).command().encode().unwrap();
         assert_eq!(Command::level_of(&entry), FeatureLevel::V3);
         assert!(Command::decode(&entry).unwrap().check_level(FeatureLevel::V2).is_err());
     }

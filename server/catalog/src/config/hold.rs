@@ -1,4 +1,4 @@
-//! The hold on configuration changes after a restore, from feature level 4 on. Part of the data format.
+//! The hold on configuration changes after a restore. Part of the data format.
 //!
 //! A backup's desired values may be older than the nodes' settings. Held targets are neither sent nor enforced until
 //! their change is resumed. Replicas and settings in memory are exempt, because the catalog is their only store.
@@ -13,12 +13,11 @@ use crate::apply::Transition;
 use crate::{Affected, State};
 
 impl State {
-    /// Holds everything that could reconfigure a node, and returns the changes that would have. Below feature level 4,
-    /// it only returns them. Call it before the state becomes a new cluster's first snapshot, because it has no log entry.
+    /// Holds everything that could reconfigure a node, and returns the changes that would have. Call it before the
+    /// state becomes a new cluster's first snapshot, because it has no log entry.
     #[doc(hidden)]
     pub fn hold_config_changes(&mut self, at_us: i64) -> Vec<ChangeId> {
         let (before, affected) = (self.clone(), &mut Affected::default());
-        let can_hold = before.level() >= FeatureLevel::V4;
         let mut transition = Transition { state: self, at_us, by: None, affected };
         let mut held = Vec::new();
         for id in before.config.changes.keys().copied() {
@@ -29,9 +28,6 @@ impl State {
             let rollout = before.active_rollout(id);
             if rollout.is_some() || settings.iter().any(|setting| before.is_desired(id, setting)) {
                 held.push(id);
-            }
-            if !can_hold {
-                continue;
             }
             for setting in settings {
                 transition.edit_details(id, setting, |details| details.is_held = true);

@@ -60,8 +60,6 @@ impl Call {
         function: &str,
         arguments: &[Value<'_>],
     ) -> Result<Self, Error> {
-        let allowed = view.state.level().require(FeatureLevel::V3, &format!("{function}()"));
-        allowed.map_err(|invalid| Error::Invalid(invalid.to_string()))?;
         let subject = match (function, arguments) {
             (CURRENT_INCIDENTS, []) => Subject::Current,
             (DIAGNOSE, [id]) => {

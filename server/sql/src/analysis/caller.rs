@@ -53,7 +53,6 @@ impl Caller {
     pub fn pages_by_impact(&self) -> bool {
         let definition = self.rules().rule(INCIDENT_RULE).and_then(|rule| rule.definition.as_ref());
         self.rule() == Some(INCIDENT_RULE)
-            && self.state().level() >= FeatureLevel::V4
             && definition.is_some_and(|definition| definition.severity() == Severity::Warning)
     }
 

@@ -31,13 +31,7 @@ mod versions;
 mod visible_columns;
 
 use unum_catalog::State;
-use unum_catalog::history::FEATURE;
 use unum_proto::model::FeatureLevel;
 
 pub(crate) use self::table::HistoryTable;
 use crate::Error;
-
-/// Fails if the cluster's feature level has no history.
-pub(crate) fn check_level(state: &State) -> Result<(), Error> {
-    state.level().require(FeatureLevel::V2, FEATURE).map_err(|invalid| Error::Invalid(invalid.to_string()))
-}

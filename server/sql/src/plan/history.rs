@@ -22,7 +22,7 @@ use super::views::Expansion;
 use super::{Planner, plan};
 use crate::exec::memory::account_of;
 use crate::history::samples::Point;
-use crate::history::{as_of, check_level, functions, signatures, time};
+use crate::history::{as_of, functions, signatures, time};
 use crate::mysql::columns::{Column, canonical};
 use crate::mysql::query_rewrites::select::{column_name, name};
 use crate::mysql::value::Value;
@@ -211,7 +211,6 @@ impl Expansion {
             if self.is_argument {
                 return Err(nested(&used));
             }
-            check_level(&view.state)?;
             let (statement, replaced) = replace(&select.statement, default_schema(session), &mut self.generated_names)?;
             let past = load(view, session, replaced).await?;
             let view = Arc::new(view.with_past(Arc::clone(&view.state), past));

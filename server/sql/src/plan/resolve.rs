@@ -41,7 +41,6 @@ pub(super) fn check_reads(view: &Arc<ReadContext>, schema: &str, references: &[T
         view.may_read(schema, table)?;
         if !view.has_table(schema, table) {
             if schema == HISTORY {
-                history::check_level(&view.state)?;
                 return Err(history::functions::unknown_table(view, table));
             }
             return Err(hints::names::unknown_table(view, schema, table));

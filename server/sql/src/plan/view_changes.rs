@@ -53,11 +53,6 @@ async fn create_unboxed(
     if let Some(function) = history::first_analysis(&select.statement)? {
         return Err(Error::Invalid(format!("a view cannot call {function}(); call it in the query or rule itself")));
     }
-    if let Some(used) = history::first_use(&select.statement) {
-        // Require feature level 3, because replicas of the previous release cannot read a view that uses history.
-        let allowed = view.state.level().require(FeatureLevel::V3, &format!("{used} in a view"));
-        allowed.map_err(|invalid| Error::Invalid(invalid.to_string()))?;
-    }
     let (plan, _) = Planner::plan(&view, &session, &select).await?;
     if plan.tables.iter().any(|(schema, table)| schema == DEFAULT_SCHEMA && table == name) {
         let why = format!("view {name} would read itself; remove the cycle from the definition");

@@ -66,7 +66,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<(Change, Vec<String>), Error>> {
         async move {
             if let Change::Restore(builtin) = &mut change {
-                builtin.rules.retain(|rule| super::level_of(rule) <= view.state.level());
+                builtin.rules.retain(|rule| unum_catalog::level_of_builtin_rule(&rule.name) <= view.state.level());
             }
             let Change::Create(CreateRule { definition: Some(mut definition), or_replace }) = change else {
                 return Ok((change, Vec::new()));
@@ -90,7 +90,7 @@ impl Engine {
                 warnings.push(format!("the rule's columns were not checked, and it has no data yet: {why}"));
             }
             if view.state.history().policy().is_paused
-                && (inputs.reads_history() || view.state.level() < FeatureLevel::V3)
+                && inputs.reads_history()
             {
                 warnings.push("this rule needs history samples, which are off; run ALTER HISTORY ON".to_owned());
             }

@@ -30,14 +30,3 @@ pub use crate::statement::rule::builtin_definitions;
 pub fn follows_incidents(rule: &RuleDefinition) -> bool {
     rule.select.to_lowercase().split(CURRENT_INCIDENTS).skip(1).any(|rest| rest.trim_start().starts_with('('))
 }
-
-/// The feature level that introduced a built-in rule. A cluster gets the rule when it reaches that level.
-pub fn level_of(rule: &RuleDefinition) -> FeatureLevel {
-    match rule.name.as_str() {
-        "collector_failing" | "logins_failing" | "redis_cluster_down" | "schema_drift" | "writes_failing" => {
-            FeatureLevel::V4
-        }
-        name if name == "rollout_stopped" || follows_incidents(rule) => FeatureLevel::V3,
-        _ => FeatureLevel::V2,
-    }
-}

@@ -225,9 +225,6 @@ impl ReadContext {
         if ![&FINDINGS, &INSPECTION_RESULT].iter().any(shows_findings) {
             return Vec::new();
         }
-        if let Err(error) = crate::history::check_level(&self.state) {
-            return vec![format!("rules are not evaluated: {error}")];
-        }
         let enabled = || visible_rules(self).filter(|(rule, _)| !rule.is_disabled);
         let evaluated_at_us = enabled().filter_map(|(rule, _)| evaluated_at_us(rule)).max();
         let stale_after_s = (INTERVALS_UNTIL_STALE * self.state.history().policy().interval_s).max(STALE_AFTER_S_MIN);

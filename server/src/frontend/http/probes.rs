@@ -49,6 +49,7 @@ async fn ready(
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {
     let ready = probes.query.ready(READY_TIMEOUT).await.map_err(|error| error.to_string());
+    let ready = ready.and_then(|()| probes.group.require_floor());
     let valid =
         probes.certificates.iter().try_for_each(Certificates::check_validity).map_err(|error| error.to_string());
     let (status, last) = match valid.clone().and(ready.clone()) {

@@ -127,9 +127,7 @@ impl Stream<'_> {
                 Kind::Webhook(_) => Outbox::new(*min_severity, rules.counters().last_resolution),
             });
             self.send(&mut sender, Current { rules: &rules, alarms: &recent }, outbox).await;
-            let can_store = group.state_reader().newest().level() >= FeatureLevel::V3;
-            if can_store
-                && outbox.is_unsaved
+            if outbox.is_unsaved
                 && let Some(record) = outbox.record()
             {
                 outbox.is_unsaved = !self.replicate(Delivery { writer, ..record }).await;

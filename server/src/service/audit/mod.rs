@@ -57,21 +57,21 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between attempts while there is no leader.
 const COMMIT_RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The entry to commit together with a change, if the cluster's feature level allows that.
-pub fn atomic_entry(group: &Group, user: &str, address: &str, statement: &str) -> Option<AuditEntry> {
+/// The entry to commit together with a change.
+pub fn atomic_entry(group: &Group, user: &str, address: &str, statement: &str) -> AuditEntry {
     let cut = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
-    (group.state_reader().newest().level() >= FeatureLevel::V2).then(|| AuditEntry {
+    AuditEntry {
         replica: group.replica().into(),
         user: cut(user),
         host: cut(address),
         statement: cut(statement),
         is_intent: false,
-    })
+    }
 }
 
 /// Commits an entry by itself, waiting briefly for a leader.
 pub(crate) async fn commit_entry(group: &Group, entry: AuditEntry) -> Result<(), ProposeError> {
-    let no_op = Proposal::sweep(clock::now_us(), 0, Vec::new()).audited(Some(entry));
+    let no_op = Proposal::sweep(clock::now_us(), 0, Vec::new()).audited(entry);
     let committed = tokio::time::timeout(COMMIT_TIMEOUT, async {
         loop {
             match group.propose_anywhere(&no_op).await {
@@ -184,9 +184,8 @@ impl Pending<'_> {
         // Leave the entry in the guard, so that it is still recorded if the client disconnects during the commit.
         let Some(entry) = &mut self.entry else { return };
         entry.outcome = Outcome::of_proposal(result);
-        if result.is_ok()
-            && let Some(stored) = atomic_entry(group, &entry.user, &entry.address, &entry.statement)
-        {
+        if result.is_ok() {
+let stored = atomic_entry(group, &entry.user, &entry.address, &entry.statement);
             match commit_entry(group, stored).await {
                 Ok(()) => entry.outcome = Outcome::Committed,
                 Err(error) => tracing::warn!(%error, "cannot commit an audit log entry; queueing it"),

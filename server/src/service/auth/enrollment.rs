@@ -185,13 +185,12 @@ impl EnrolmentService {
         [user, address, statement]: [&str; 3],
     ) -> Result<Outcome, ProposeError> {
         let entry = atomic_entry(&self.group, user, address, statement);
-        let done = if entry.is_some() { Outcome::Committed } else { Outcome::Done };
         let proposal = &proposal.audited(entry);
         if let Err(why) = state.draft(proposal)?.1 {
             return Err(ProposeError::Refused(why));
         }
         match tokio::time::timeout(TIMEOUT, self.group.propose_anywhere(proposal)).await {
-            Ok(Ok(Ok(_))) => Ok(done),
+            Ok(Ok(Ok(_))) => Ok(Outcome::Committed),
             Ok(Ok(Err(why))) => Err(ProposeError::Refused(why)),
             Ok(Err(error)) => Err(error),
             Err(_) => Err(ProposeError::OutcomeUnknown(format!("not committed within {} s", TIMEOUT.as_secs()))),

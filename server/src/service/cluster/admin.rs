@@ -130,9 +130,7 @@ async fn record_intent(group: &Group, request: &ChangeRequest, address: &str) ->
     if request.forwarded || !removes_self(group, &request.change) {
         return Ok(());
     }
-    let Some(entry) = atomic_entry(group, &request.user, address, &format!("begin {}", request.change)) else {
-        return Ok(());
-    };
+    let entry = atomic_entry(group, &request.user, address, &format!("begin {}", request.change));
     let recorded = commit_entry(group, AuditEntry { is_intent: true, ..entry }).await;
     // The change itself has not been attempted, so the client can retry.
     recorded.map_err(|error| ProposeError::Unavailable(format!("cannot write the audit log: {error}")))

@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod backup;
+pub(crate) mod floor;
 pub mod init;
 pub mod peer_monitor;
 pub(crate) mod remote_clock;

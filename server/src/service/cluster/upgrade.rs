@@ -11,7 +11,6 @@ use tokio::time::Instant;
 use unum_catalog::rbac::{ActiveRoles, Privilege};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
-use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::{Build, FeatureLevel, MemberVersion, Principal, UpgradeStatus};
 use unum_raft::transport::Destination;
 use unum_raft::{Group, Member, ProposeError};
@@ -25,48 +24,16 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long a read barrier or a commit may take.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a new cluster's first replica delays serving clients until the level is set.
-const INITIAL_LEVEL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The delay between attempts to set a new cluster's feature level.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
-
 /// Serves the upgrade commands on one replica.
 #[derive(Debug, Clone)]
 pub struct UpgradeService {
     group: Group,
     audit: AuditLog,
-    /// The level that the cluster reaches without an operator.
-    initial_level: FeatureLevel,
 }
 
 impl UpgradeService {
-    /// `initial_level` is set on the replica that bootstrapped the cluster.
-    pub fn new(group: Group, audit: AuditLog, initial_level: Option<FeatureLevel>) -> Self {
-        let unfinalized = if planted(Bug::UngatedCommand) { FeatureLevel::NEWEST } else { FeatureLevel::V1 };
-        Self { group, audit, initial_level: initial_level.unwrap_or(unfinalized) }
-    }
-
-    /// Raises a new cluster to its initial level, then waits as long as the replica runs.
-    pub async fn initialize(self) {
-        while let Err(error) = self.raise_to(self.initial_level).await {
-            tracing::debug!(%error, "cannot set the initial feature level yet");
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-        std::future::pending().await
-    }
-
-    /// Waits for [`Self::initialize`], so that a new cluster's first clients are not told to upgrade. It gives up after
-    /// a while, because probes and diagnostics must work without a quorum.
-    pub(crate) async fn wait_until_initialized(&self) {
-        let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
-        while self.group.state_reader().newest().level() < self.initial_level {
-            if Instant::now() >= deadline {
-                tracing::warn!("the initial feature level is not committed yet; serving clients at a lower level");
-                return;
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
+    pub fn new(group: Group, audit: AuditLog) -> Self {
+        Self { group, audit }
     }
 
     /// The committed feature level and the binary of every member.
@@ -96,50 +63,55 @@ impl UpgradeService {
         if !blockers.is_empty() {
             return Err(ProposeError::Refused(format!("cannot finalize the upgrade; first {}", blockers.join("; "))));
         }
-        self.committed_level().await?;
+        committed_level(&self.group).await?;
         let checked = status.members.iter().map(|member| member.id);
         if self.group.is_changing_members() || !checked.eq(self.group.members().members.iter().map(|member| member.id))
         {
             return Err(ProposeError::Unavailable("a membership change is in progress".into()));
         }
-        self.raise_to(FeatureLevel::NEWEST).await
+        raise_to(&self.group, FeatureLevel::NEWEST).await
     }
 
     async fn probe(&self) -> Result<UpgradeStatus, ProposeError> {
-        // A request right after `unum init` must not overtake `initialize`.
-        self.raise_to(self.initial_level).await?;
-        let level = self.committed_level().await?;
-        let probes = self.group.members().members.into_iter().map(|member| self.version_of(member));
-        Ok(UpgradeStatus::new(level, join_all(probes).await))
+        let level = committed_level(&self.group).await?;
+        // A request right after `unum init` or a restart must not overtake the raise to the floor.
+        self.group.require_floor().map_err(ProposeError::Unavailable)?;
+        Ok(UpgradeStatus::new(level, member_versions(&self.group).await))
     }
+}
 
-    async fn version_of(&self, member: Member) -> MemberVersion {
-        let build = if member.id == self.group.replica() {
-            Ok(Build::new(env!("CARGO_PKG_VERSION").to_owned(), FeatureLevel::NEWEST))
-        } else {
-            self.group.peer_client().build(Destination { replica: member.id, addr: &member.addr }, PROBE_TIMEOUT).await
-        };
-        MemberVersion::new(member.id, member.role.as_str().to_owned(), build.map_err(|error| error.to_string()))
-    }
+/// Asks each member for the binary that it runs.
+pub(super) async fn member_versions(group: &Group) -> Vec<MemberVersion> {
+    join_all(group.members().members.into_iter().map(|member| version_of(group, member))).await
+}
 
-    /// Waits until this replica has applied everything that is committed, and returns the level.
-    async fn committed_level(&self) -> Result<FeatureLevel, ProposeError> {
-        let state = self.group.read_barrier(Instant::now() + QUORUM_TIMEOUT).await;
-        Ok(state.map_err(|error| ProposeError::Unavailable(error.to_string()))?.level())
-    }
+async fn version_of(group: &Group, member: Member) -> MemberVersion {
+    let build = if member.id == group.replica() {
+        Ok(Build::new(env!("CARGO_PKG_VERSION").to_owned(), FeatureLevel::NEWEST))
+    } else {
+        group.peer_client().build(Destination { replica: member.id, addr: &member.addr }, PROBE_TIMEOUT).await
+    };
+    MemberVersion::new(member.id, member.role.as_str().to_owned(), build.map_err(|error| error.to_string()))
+}
 
-    async fn raise_to(&self, target: FeatureLevel) -> Result<(), ProposeError> {
-        if self.group.state_reader().newest().level() >= target {
+/// Waits until this replica has applied everything that is committed, and returns the level.
+pub(super) async fn committed_level(group: &Group) -> Result<FeatureLevel, ProposeError> {
+    let state = group.read_barrier(Instant::now() + QUORUM_TIMEOUT).await;
+    Ok(state.map_err(|error| ProposeError::Unavailable(error.to_string()))?.level())
+}
+
+/// Raises the level by one step at a time. Returns when this replica has applied the last.
+pub(super) async fn raise_to(group: &Group, target: FeatureLevel) -> Result<(), ProposeError> {
+    loop {
+        let committed = committed_level(group).await?;
+        if committed >= target {
             return Ok(());
         }
-        for level in self.committed_level().await?.get() + 1..=target.get() {
-            let proposal = Proposal::set_level(clock::now_us(), FeatureLevel::new(level));
-            let raised = tokio::time::timeout(QUORUM_TIMEOUT, self.group.propose_anywhere(&proposal)).await;
-            let late =
-                |_| ProposeError::OutcomeUnknown(format!("not committed within {} ms", QUORUM_TIMEOUT.as_millis()));
-            raised.map_err(late)??.map_err(ProposeError::Refused)?;
-            tracing::info!(feature_level = level, "feature level raised");
-        }
-        Ok(())
+        let next = FeatureLevel::new(committed.get() + 1);
+        let proposal = Proposal::set_level(clock::now_us(), next);
+        let raised = tokio::time::timeout(QUORUM_TIMEOUT, group.propose_anywhere(&proposal)).await;
+        let late = |_| ProposeError::OutcomeUnknown(format!("not committed within {} ms", QUORUM_TIMEOUT.as_millis()));
+        raised.map_err(late)??.map_err(ProposeError::Refused)?;
+        tracing::info!(feature_level = next.get(), "feature level raised");
     }
 }

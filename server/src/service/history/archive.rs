@@ -50,8 +50,7 @@ impl HistoryService {
     pub async fn archive(&self, state: &State, deadline: Instant) -> Result<Archive, String> {
         self.wait_for_writes(state.revision, deadline).await;
         let history = state.history().clone();
-        // Release 0.4.0 must be able to restore a backup of an earlier level.
-        let has_totals = state.level() >= FeatureLevel::V5 && !history.summarized_blocks().is_empty();
+        let has_totals = !history.summarized_blocks().is_empty();
         if has_totals && self.lacks_totals().await {
             return Err("this replica has yet to copy the totals of expired samples".into());
         }

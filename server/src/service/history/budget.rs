@@ -14,7 +14,7 @@ const TOTALS_PERCENT_MAX: u64 = 75;
 /// On the leader, proposes a step if its files exceed the limit. The summaries of `history` must be written.
 pub(super) async fn enforce(service: &HistoryService, history: &History) {
     if service.group.leads_with_majority()
-        && let Some(step) = Sizes::of(service, history).step(service.group.state_reader().newest().level())
+        && let Some(step) = Sizes::of(service, history).step()
         && service.propose(step).await
     {
         tracing::info!(?step, "expired history early to stay within its size limit");
@@ -65,16 +65,15 @@ impl Sizes {
         }
     }
 
-    fn step(&self, level: FeatureLevel) -> Option<Step> {
+    fn step(&self) -> Option<Step> {
         let totals: u64 = self.summarized.values().sum();
         let excess = (self.retained + totals).saturating_sub(self.limit);
         let excess_totals = match self.expirable.is_empty() {
             true => excess,
             false => excess.min(totals.saturating_sub(self.limit / 100 * TOTALS_PERCENT_MAX)),
         };
-        let for_samples = if level >= FeatureLevel::V4 { Step::SummarizeThrough } else { Step::ExpireThrough };
         let for_totals = last_to_free(&self.summarized, excess_totals).map(Step::ExpireThrough);
-        for_totals.or_else(|| last_to_free(&self.expirable, excess).map(for_samples))
+        for_totals.or_else(|| last_to_free(&self.expirable, excess).map(Step::SummarizeThrough))
     }
 }
 
@@ -96,14 +95,12 @@ mod tests {
 
     #[test]
     fn samples_give_way_to_totals_until_those_fill_their_share() {
-        let (old, new) = (FeatureLevel::V3, FeatureLevel::V4);
-        for (level, summarized, expirable, expected, case) in [
-            (new, 10, 8, None, "exactly at the limit"),
-            (new, 11, 8, Some(Step::SummarizeThrough(100)), "few totals"),
-            (old, 0, 11, Some(Step::ExpireThrough(101)), "before level 4"),
-            (new, 77, 2, Some(Step::ExpireThrough(1)), "too many totals"),
-            (new, 80, 1, None, "many totals that fit"),
-            (new, 92, 0, Some(Step::ExpireThrough(1)), "only the latest block has samples"),
+        for (summarized, expirable, expected, case) in [
+            (10, 8, None, "exactly at the limit"),
+            (11, 8, Some(Step::SummarizeThrough(100)), "few totals"),
+            (77, 2, Some(Step::ExpireThrough(1)), "too many totals"),
+            (80, 1, None, "many totals that fit"),
+            (92, 0, Some(Step::ExpireThrough(1)), "only the latest block has samples"),
         ] {
             let sizes = Sizes {
                 limit: 1000,
@@ -111,7 +108,7 @@ mod tests {
                 expirable: (100..100 + expirable).map(|block| (block, 100)).collect(),
                 summarized: (0..summarized).map(|block| (block, 10)).collect(),
             };
-            assert_eq!(sizes.step(level), expected, "{case}");
+            assert_eq!(sizes.step(), expected, "{case}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use unum_catalog::State;
-use unum_catalog::history::{FEATURE, History, block_of};
+use unum_catalog::history::{History, block_of};
 use unum_catalog::rbac::{ActiveRoles, Denied, Privilege};
 use unum_proto::model::{FeatureLevel, Principal};
 use unum_raft::BarrierError;
@@ -99,7 +99,6 @@ impl HistoryService {
     async fn exportable_state(&self, by: &Principal) -> Result<Arc<State>, ExportError> {
         let state = self.group.read_barrier(Instant::now() + BARRIER_TIMEOUT).await?;
         state.rights(by, &ActiveRoles::All)?.authorize(&Privilege::Backup, "export the history")?;
-        state.level().require(FeatureLevel::V2, FEATURE).map_err(|gated| ExportError::Refused(gated.to_string()))?;
         Ok(state)
     }
 }

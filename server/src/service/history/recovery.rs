@@ -35,7 +35,7 @@ async fn recover(service: &HistoryService) -> Result<(), Error> {
     if files > 0 {
         tracing::info!(files, "adopted history files");
     }
-    if service.group.state_reader().newest().level() < FeatureLevel::V3 || service.group.leader().is_none() {
+    if service.group.leader().is_none() {
         return Ok(());
     }
     let found = readable_lost(service, &service.index());

@@ -54,10 +54,6 @@ async fn check_totals(group: &Group, history: &History, leaving: &Member, others
         timeout(LIST_TIMEOUT, group.peer_client().list_totals(to)).await.ok()?.ok()
     };
     let (own, others) = tokio::join!(list(leaving), join_all(others.iter().map(list)));
-    // A member of version 0.4.0 cannot list its totals, but may have them.
-    if others.contains(&None) && group.state_reader().newest().level() < FeatureLevel::V5 {
-        return Ok(());
-    }
     let others = Coverage::of(others.iter().flatten().flatten());
     match own.iter().flatten().find_map(|file| others.lacks(file, history).next()) {
         None => Ok(()),

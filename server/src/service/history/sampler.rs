@@ -46,10 +46,10 @@ pub(super) async fn run(service: HistoryService) {
     // Outages bring at most one sample per interval forward.
     let mut may_hasten_at = Instant::now();
     loop {
-        let (level, policy, latest, nodes, has_outage) = {
+        let (policy, latest, nodes, has_outage) = {
             let state = group.state_reader().newest();
             let (history, nodes) = (state.history(), nodes_with_sources(&state));
-            (state.level(), history.policy(), history.latest().copied(), nodes, has_unsampled_outage(&state))
+            (history.policy(), history.latest().copied(), nodes, has_unsampled_outage(&state))
         };
         let after_id = latest.map_or(0, |latest| latest.id);
         if nodes > most_nodes {
@@ -73,8 +73,7 @@ pub(super) async fn run(service: HistoryService) {
             continue;
         }
         // Waiting for the leader's own writer stretches the interval under load, instead of losing samples.
-        let can_sample = level >= FeatureLevel::V2
-            && !policy.is_paused
+        let can_sample = !policy.is_paused
             && group.leads_with_majority()
             && service.disk.exhausted().is_none()
             && group.pending_samples().oldest().is_none();

@@ -30,7 +30,7 @@ pub(super) async fn record(group: &Group, who: &Principal, push: &Push) -> Resul
     let failed = |why: String| not_written(format!("cannot record the publisher of node {node}: {why}"));
     let mut lease_epoch = {
         let state = group.state_reader().newest();
-        if state.level() < FeatureLevel::V4 || state.publisher_principal(node).as_ref() == Some(who) {
+        if state.publisher_principal(node).as_ref() == Some(who) {
             return Ok(());
         }
         state.publishers.get(node).map(|lease| lease.epoch)

@@ -244,12 +244,8 @@ impl IngestService {
         if let Some(why) = self.disk.exhausted() {
             return Ticket::Rejected(Err(exhausted(format!("replica {replica}: {why}"))));
         }
-        // Reject with a retryable error: this replica may not have applied the new feature level yet, so the publisher
-        // should try another replica.
-        if !push.deltas.is_empty()
-            && let Err(invalid) = self.feature_level().require(FeatureLevel::V2, "delta pushes")
-        {
-            return Ticket::Rejected(Err(not_written(invalid.to_string())));
+        if let Err(why) = self.group.require_floor() {
+            return Ticket::Rejected(Err(not_written(why)));
         }
         let state = self.group.state_reader().newest();
         if let Some(message) = self.limits.get().over_nodes(&state, &push.push.node) {

@@ -56,20 +56,16 @@ impl PublisherService {
         self.release(node, epoch).await
     }
 
-    /// Authorizes a client, then removes the node unless it has a later epoch. Returns whether it is removed, or `None`
-    /// if the cluster's feature level is too low.
+    /// Authorizes a client, then removes the node unless it has a later epoch. Returns whether it is removed.
     pub(crate) async fn remove_as(
         &self,
         who: &Principal,
         node: &NodeKey,
         epoch: u64,
-    ) -> Result<Option<bool>, ProposeError> {
+    ) -> Result<bool, ProposeError> {
         self.permit(who, node).await?;
         check_node(&self.group, &node.to_string()).map_err(ProposeError::Refused)?;
-        if self.group.state_reader().newest().level() < FeatureLevel::V4 {
-            return Ok(None);
-        }
-        self.decided(Proposal::remove_own_node(clock::now_us(), node.clone(), epoch)).await.map(Some)
+        self.decided(Proposal::remove_own_node(clock::now_us(), node.clone(), epoch)).await
     }
 
     /// Acquires a node's lease for a publisher. Returns the epoch for its pushes, or the current holder.
@@ -122,9 +118,9 @@ impl PublisherService {
         }
         let (state, most) = (self.group.state_reader().newest(), self.limits.get().nodes);
         let is_known = state.publishers.contains_key(node) || state.nodes.contains_key(node);
-        // From feature level 5 on, the leader deletes the unused leases.
+        // The leader deletes the unused leases.
         let now_us = clock::now_us();
-        let counts = |other: &&NodeKey| state.level() < FeatureLevel::V5 || !state.has_unused_lease(other, now_us);
+        let counts = |other: &&NodeKey| !state.has_unused_lease(other, now_us);
         let is_full =
             || state.publishers.len() >= 2 * most && state.publishers.keys().filter(counts).count() >= 2 * most;
         (!is_known && is_full()).then(|| {

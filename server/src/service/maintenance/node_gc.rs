@@ -113,9 +113,6 @@ fn is_abandoned(state: &State, node: &Node, could_push_for: Duration) -> bool {
 
 async fn remove_abandoned(group: &Group, node: &NodeKey, epoch: u64) {
     const WHAT: &str = "an ephemeral node that stopped pushing";
-    if group.state_reader().newest().level() < FeatureLevel::V5 {
-        return remove(group, node, WHAT).await;
-    }
     let removal = Proposal::leader_change(clock::now_us(), Kind::RemoveAbandoned(node_epoch(node, epoch)));
     if try_commit("the removal of an ephemeral node", group.propose(&removal)).await.is_some() {
         tracing::info!(%node, "removed {WHAT}");

@@ -42,20 +42,18 @@ pub enum Start {
     New(Arc<State>),
 }
 
-/// Reads the current state, and checks the feature level and the author's privileges.
+/// Reads the current state, and checks the author's privileges.
 pub async fn start(
     author: &Author<'_>,
     change_key: &str,
-    feature: &str,
     permit: fn(&Rights) -> Result<(), Denied>,
 ) -> Result<Start, Error> {
     let state = author.group.read_barrier(author.deadline).await?;
     if state.change_keys.revision_of(change_key).is_some() {
-        author.mark_already_committed(&state);
+        author.mark_already_committed();
         return Ok(Start::Made(state));
     }
     author.asker.rights(&state, &author.roles()).and_then(|rights| permit(&rights)).map_err(unum_sql::Error::from)?;
-    state.level().require(FeatureLevel::V2, feature).map_err(|gated| Error::ChangeRefused(gated.to_string()))?;
     Ok(Start::New(state))
 }
 
@@ -108,7 +106,7 @@ async fn attempts(
         let proposal = proposal().by(&author.asker.who, &author.roles());
         match state.draft(&proposal).map_err(unum_sql::Error::from)?.1 {
             Ok(Changed::Before) => {
-                author.mark_already_committed(&state);
+                author.mark_already_committed();
                 return Ok(state);
             }
             Ok(Changed::Nothing) => return Ok(state),

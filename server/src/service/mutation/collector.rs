@@ -51,13 +51,9 @@ impl<T: StatementTask> Mutation<'_, T> {
     async fn commit_collector(&self, change: Kind) -> Result<Arc<State>, Error> {
         self.author.tries.handle.set_stage("changing the catalog");
         let change_key = self.author.change_key(None);
-        match catalog::start(&self.author, &change_key, collectors::FEATURE, collectors::permit).await? {
+        match catalog::start(&self.author, &change_key, collectors::permit).await? {
             Start::Made(state) => Ok(state),
-            Start::New(state) => {
-                let gate = state.level().require(FeatureLevel::V4, collectors::FEATURE);
-                gate.map_err(|gated| Error::ChangeRefused(gated.to_string()))?;
-                catalog::commit(&self.author, &change_key, &change).await
-            }
+            Start::New(_) => catalog::commit(&self.author, &change_key, &change).await,
         }
     }
 }

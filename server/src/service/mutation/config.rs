@@ -62,7 +62,7 @@ async fn attempts(
         let state = group.read_barrier(author.deadline).await?;
         if let Some(change) = state.config.by_change_key.get(&change_key) {
             // An earlier attempt committed, but its response was lost.
-            author.mark_already_committed(&state);
+            author.mark_already_committed();
             let warnings = vec![format!("change {change} was made by an earlier attempt with this change key")];
             return Ok(CommittedChange { revision: state.revision, change: *change, state, warnings });
         }
@@ -187,7 +187,7 @@ async fn proposal(
                 &configure.what,
                 ConfigOperation::Set { chosen: NodeSelector::All | NodeSelector::Type(_), .. }
             );
-            if is_by_type && state.level() >= FeatureLevel::V4 { set.for_types() } else { set }
+            if is_by_type { set.for_types() } else { set }
         }
         rollback @ ConfigIntent::Rollback { .. } => rollback,
     };
@@ -231,7 +231,7 @@ fn inheritance_warning(group: &Group, state: &State, assignments: &[Assignment])
     let is_assigned = |node: &NodeKey| assignments.iter().any(|assignment| assignment.nodes.contains(node));
     let members = group.members().members.into_iter().map(|member| NodeKey::of_replica(member.id));
     let (published, late): (Vec<_>, Vec<_>) = members.partition(|node| state.config.since.contains_key(node));
-    let is_inherited = state.level() >= FeatureLevel::V2 && !published.is_empty() && published.iter().all(is_assigned);
+    let is_inherited = !published.is_empty() && published.iter().all(is_assigned);
     let late = late.iter().map(|node| node.id.as_str()).collect::<Vec<_>>().join(", ");
     (is_inherited && !late.is_empty()).then(|| {
         format!(

@@ -16,8 +16,6 @@ pub(super) async fn record(
     event: RecordEvent,
     change_key: Option<&str>,
 ) -> Result<Arc<State>, Error> {
-    let level = author.group.read_barrier(author.deadline).await?.level();
-    level.require(FeatureLevel::V3, "RECORD EVENT").map_err(|gated| Error::ChangeRefused(gated.to_string()))?;
     let event = RecordEvent { replica: author.group.replica().into(), ..event };
     catalog::commit(author, &author.change_key(change_key), &Kind::RecordEvent(event)).await
 }

@@ -42,7 +42,7 @@ pub async fn execute(
     statement: &HistoryStatement,
 ) -> Result<Executed, Error> {
     let change_key = author.change_key(statement.change_key.as_deref());
-    let (state, warnings) = match catalog::start(author, &change_key, history::FEATURE, history::permit).await? {
+    let (state, warnings) = match catalog::start(author, &change_key, history::permit).await? {
         Start::Made(state) => (state, Vec::new()),
         Start::New(state) => {
             let change = resolve(service, state.history(), &statement.action)?;
@@ -155,13 +155,7 @@ fn purge_warnings(state: &State, table: &str, exists: bool) -> Vec<String> {
              HISTORY EXCLUDE"
         ));
     }
-    if state.level() < FeatureLevel::V3 {
-        warnings.push(
-            "findings and past settings keep their values below feature level 3; run `unum upgrade finalize` and \
-             purge again"
-                .into(),
-        );
-    } else if table == CONFIG_TABLE && !state.config.changes.is_empty() {
+    if table == CONFIG_TABLE && !state.config.changes.is_empty() {
         warnings.push(
             "a value set through SQL remains until it is replaced or RESET CONFIG removes it, and the audit log and \
              the statement tables keep the text of SET CONFIG"

@@ -27,7 +27,7 @@ const SUGGESTIONS_MAX: usize = 3;
 /// Commits the request, unless an earlier attempt has. Returns its ID.
 pub async fn request(author: &Author<'_>, kill: &KillSession) -> Result<u64, Error> {
     let change_key = author.change_key(kill.change_key.as_deref());
-    let state = match catalog::start(author, &change_key, kills::FEATURE, kills::permit).await? {
+    let state = match catalog::start(author, &change_key, kills::permit).await? {
         Start::Made(state) => state,
         Start::New(state) => catalog::commit(author, &change_key, &Kind::Kill(target(&state, kill)?)).await?,
     };

@@ -105,18 +105,17 @@ impl Author<'_> {
         unum_sql::active_roles(&self.query.session)
     }
 
-    /// Records that an earlier attempt committed the change. From feature level 2 on, that attempt also committed the
-    /// audit log entry.
-    fn mark_already_committed(&self, state: &State) {
-        self.tries.handle.set_audit_committed(state.level() >= FeatureLevel::V2);
+    /// Records that an earlier attempt committed the change. That attempt also committed the audit log entry.
+    fn mark_already_committed(&self) {
+        self.tries.handle.set_audit_committed(true);
     }
 
     /// Proposes the change once, without retrying.
     async fn propose<T, R>(&self, proposal: Proposal<Result<T, R>>) -> Result<Attempt<T, R>, Error> {
         let handle = self.tries.handle;
         let entry = audit::atomic_entry(self.group, &self.query.user, handle.address(), &handle.audited());
-        let entry = entry.map(|entry| AuditEntry { is_intent: proposal.is_intent(), ..entry });
-        handle.set_audit_committed(entry.is_some());
+        let entry = AuditEntry { is_intent: proposal.is_intent(), ..entry };
+        handle.set_audit_committed(true);
         let proposal = proposal.audited(entry);
         handle.set_may_have_changed();
         let proposed = tokio::time::timeout_at(self.deadline, self.group.propose_anywhere(&proposal)).await;

@@ -59,9 +59,8 @@ fn remaining_publisher(identity: &NodeKey, state: &State) -> Option<String> {
         // A host's identity is the presumed publisher, and a removed node has none.
         _ if node != *identity || (status == Some(NodeStatus::Removed) && !has_lease) => None,
         _ => {
-            let until = if state.level() < FeatureLevel::V4 { " before `unum upgrade finalize`" } else { "" };
             Some(format!(
-                "the identity that publishes node {node} is not recorded{until}, and may be another one; check that \
+                "the identity that publishes node {node} is not recorded, and may be another one; check that \
                  its pushes stop"
             ))
         }

@@ -46,7 +46,6 @@ impl Plan {
         change: ChangeId,
         warnings: &mut Vec<String>,
     ) -> Result<Option<Self>, Error> {
-        draft.level().require(FeatureLevel::V3, "ROLLOUT").or_else(|gated| refused(gated.to_string()))?;
         let targets = draft.config.targets.get(&change).into_iter().flatten();
         let open = targets.filter(|(_, target)| target.state.is_open());
         let nodes: BTreeSet<&NodeKey> = open.map(|(setting, _)| &setting.node).collect();

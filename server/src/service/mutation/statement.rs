@@ -110,7 +110,7 @@ impl<T: StatementTask> Mutation<'_, T> {
 
     pub(in crate::service) async fn change_views(&self, change: &ViewChange) -> Result<Reply, Error> {
         let check = |view| self.engine.check_view_change(change, Arc::new(view), &self.handle().memory);
-        let mut reply = self.change_checked(views::FEATURE, views::permit, check).await?;
+        let mut reply = self.change_checked(views::permit, check).await?;
         reply.warnings.extend(self.rules_without_views(change)?.into_iter().map(Diagnostic::other));
         Ok(reply)
     }
@@ -120,19 +120,18 @@ impl<T: StatementTask> Mutation<'_, T> {
             let (change, warnings) = self.engine.check_rule_change(change, view, &self.handle().memory).await?;
             Ok((change::Kind::Rules(RuleChange { kind: Some(change) }), warnings))
         };
-        self.change_checked(rules::FEATURE, rules::permit, check).await
+        self.change_checked(rules::permit, check).await
     }
 
     /// Commits the change that `check` derives from the current state, unless an earlier attempt has made it.
     async fn change_checked<F: Future<Output = Result<(change::Kind, Vec<String>), unum_sql::Error>>>(
         &self,
-        feature: &str,
         permit: fn(&Rights) -> Result<(), Denied>,
         check: impl FnOnce(ReadContext) -> F,
     ) -> Result<Reply, Error> {
         self.handle().set_stage("changing the catalog");
         let change_key = self.author.change_key(None);
-        let (state, warnings) = match catalog::start(&self.author, &change_key, feature, permit).await? {
+        let (state, warnings) = match catalog::start(&self.author, &change_key, permit).await? {
             Start::Made(state) => (state, Vec::new()),
             Start::New(state) => {
                 let (change, warnings) = check(self.task.view(state)?).await?;

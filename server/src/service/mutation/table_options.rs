@@ -1,6 +1,6 @@
 //! `ALTER TABLE … SET KEY` and `ALTER TABLE … RESERVE`.
 
-use unum_catalog::table_options::{FEATURE, permit};
+use unum_catalog::table_options::{permit};
 use unum_proto::model::FeatureLevel;
 use unum_sql::statement::alter_table::OptionsChange;
 
@@ -12,13 +12,9 @@ impl<T: StatementTask> Mutation<'_, T> {
     pub(in crate::service) async fn change_table_options(&self, statement: &OptionsChange) -> Result<Reply, Error> {
         self.author.tries.handle.set_stage("changing the catalog");
         let change_key = self.author.change_key(statement.change_key.as_deref());
-        let state = match catalog::start(&self.author, &change_key, FEATURE, permit).await? {
+        let state = match catalog::start(&self.author, &change_key, permit).await? {
             Start::Made(state) => state,
-            Start::New(state) => {
-                let gate = state.level().require(FeatureLevel::V5, FEATURE);
-                gate.map_err(|gated| Error::ChangeRefused(gated.to_string()))?;
-                catalog::commit(&self.author, &change_key, &statement.change).await?
-            }
+            Start::New(_) => catalog::commit(&self.author, &change_key, &statement.change).await?,
         };
         Ok(Reply { revision: state.revision, warnings: Vec::new(), rows: None })
     }

@@ -162,16 +162,14 @@ impl ConfigService {
         self.group.propose_for_node(&proposal).await.map(drop)
     }
 
-    /// Like [`ConfigService::report`], with the details of each report. They are dropped below feature level 2.
+    /// Like [`ConfigService::report`], with the details of each report.
     pub(crate) async fn report_with(
         &self,
         reports: ConfigReports,
-        mut details: Vec<ReportDetails>,
+        details: Vec<ReportDetails>,
     ) -> Result<(), ProposeError> {
-        let level = self.feature_level();
-        details.iter_mut().for_each(|details| details.is_verified &= level >= FeatureLevel::V4);
         let is_plain = details.iter().all(|details| *details == ReportDetails::default());
-        if is_plain || level < FeatureLevel::V2 {
+        if is_plain {
             return self.report(reports).await;
         }
         let ConfigReports { node, reports } = reports;

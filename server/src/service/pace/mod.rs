@@ -50,10 +50,8 @@ pub(crate) async fn run(group: Group, inputs: Inputs) {
         inputs.peers.advertise_queue_delay(delay);
         metrics::gauge!("unum_queue_delay_seconds").set(delay.as_secs_f64());
 
-        let state = group.state_reader().newest();
-        let (pace, level) = (state.pace(), state.level());
-        drop(state);
-        if level < FeatureLevel::V5 || !group.leads_with_majority() {
+        let pace = group.state_reader().newest().pace();
+        if !group.leads_with_majority() {
             controller = Controller::default();
             continue;
         }

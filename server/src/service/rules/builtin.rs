@@ -2,12 +2,13 @@
 //!
 //! The command carries the rules, so that leaders of different versions evaluate the same ones.
 
+use unum_catalog::level_of_builtin_rule;
 use unum_catalog::rules::RULES_MAX;
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{BuiltinAdditions, RuleDefinitions};
 use unum_raft::Group;
-use unum_sql::rules::{builtin_definitions, level_of};
+use unum_sql::rules::builtin_definitions;
 
 use super::propose;
 
@@ -26,13 +27,12 @@ pub(super) async fn install(group: &Group) {
             return;
         }
     };
-    rules.retain(|rule| installed < level_of(rule) && level_of(rule) <= level);
+    rules.retain(|rule| {
+let introduced = level_of_builtin_rule(&rule.name);
+installed < introduced && introduced <= level
+});
     let mut names: Vec<_> = rules.iter().map(|rule| rule.name.clone()).collect();
-    let step = if level < FeatureLevel::V3 {
-        Step::Install(RuleDefinitions { rules })
-    } else {
-        Step::AddBuiltins(BuiltinAdditions { from_level: installed.get(), to_level: level.get(), rules })
-    };
+    let step = Step::AddBuiltins(BuiltinAdditions { from_level: installed.get(), to_level: level.get(), rules });
     if propose(group, step).await {
         let state = group.state_reader().newest();
         names.retain(|name| state.rules().rule(name).is_none());

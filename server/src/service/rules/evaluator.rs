@@ -73,7 +73,6 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
     };
     // Followers keep this timer too, so that a failover does not restart it.
     let (mut last_round, mut last_round_at) = (0, Instant::now());
-    let mut previous_level = FeatureLevel::V1;
     let mut seen_writing_at: Option<Instant> = None;
     loop {
         tokio::select! {
@@ -84,12 +83,7 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
                 lanes.iter().for_each(|lane| lane.discard_before(latest_id));
             }
         }
-        // A new cluster passes through each feature level. Wait for the newest, so that all built-in rules appear
-        // together.
-        let level = group.state_reader().newest().level();
-        if std::mem::replace(&mut previous_level, level) == level || level == FeatureLevel::NEWEST {
-            builtin::install(group).await;
-        }
+        builtin::install(group).await;
         let state = group.state_reader().newest();
         // The urgent rule's frequent evaluations must not postpone the other rules while history is off.
         let evaluated =
@@ -174,7 +168,7 @@ fn release(round: Option<Round>) {
 fn is_sample_overdue(state: &State, since_last_round: Duration) -> bool {
     let policy = state.history().policy();
     let grace = if policy.is_paused { Duration::ZERO } else { SAMPLE_GRACE };
-    state.level() >= FeatureLevel::V3 && since_last_round >= Duration::from_secs(policy.interval_s) + grace
+    since_last_round >= Duration::from_secs(policy.interval_s) + grace
 }
 
 async fn evaluate(group: &Group, queries: &QueryService, rules: Vec<(&str, &Rule)>, round: &Round) {

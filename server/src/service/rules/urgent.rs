@@ -54,7 +54,7 @@ async fn evaluate(group: &Group, queries: &QueryService) -> Option<Step> {
 fn is_due(state: &State, rule: &Rule) -> bool {
     let awaits_sample =
         state.history().latest().is_some_and(|sample| rule.version.max(rule.evaluated_revision) < sample.revision);
-    state.level() >= FeatureLevel::V4 && !rule.is_disabled && !follows_incidents(rule) && !awaits_sample
+    !rule.is_disabled && !follows_incidents(rule) && !awaits_sample
 }
 
 /// Whether the result has a row that is not firing yet, or lacks that of a pending finding. Errors are left to the
