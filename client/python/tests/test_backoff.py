@@ -21,7 +21,7 @@ REPLIES = {
     "/v1/ingest/release": {"released": True},
     "/v1/config/read": {"revision": 1, "values": [], "missing": []},
     PUBLISH: {"feature_level": 4, "accepted": {"revision": 1, "duplicate": False, "refused": [], "notes": []}},
-    WATCH: {"revision": 1, "complete": True, "values": [], "settled": []},
+    WATCH: {"revision": 1, "epoch": 1, "complete": True, "values": [], "settled": []},
 }
 LEADERLESS, OVERLOADED = (503, "1"), (429, "1")
 

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.filterwarnings("error::ResourceWarning", "error::pytest
 
 REPLIES = {
     "register": {"epoch": 1},
-    "publish": {"accepted": {"revision": 1, "refused": [], "notes": []}},
+    "publish": {"feature_level": 5, "accepted": {"revision": 1, "refused": [], "notes": []}},
     "release": {"released": True},
 }
 NOT_WRITTEN = {"reason": "PUSH_UNAVAILABLE_REASON_NOT_WRITTEN", "message": "no leader", "retry_after_ms": 0}
@@ -252,7 +252,9 @@ def test_close_before_the_response_is_a_failure_only_on_a_new_connection(replica
         Scripted.refuse,
         Scripted.ignore,
         lambda handler: handler.reply({"unavailable": NOT_WRITTEN}),
-        lambda handler: handler.reply({"refused": {"lease_lost": False, "message": "over a quota"}}),
+        lambda handler: handler.reply(
+            {"feature_level": 5, "refused": {"lease_lost": False, "message": "over a quota"}}
+        ),
         lambda handler: handler.reply(headers={"Content-Length": 1000}),
         lambda handler: handler.reply(headers={"Connection": "close"}),
     ],

@@ -25,12 +25,5 @@ def decode_diagnostic(sent: Mapping[str, Any]) -> Diagnostic:
 
 
 def decode_warnings(result: Mapping[str, Any]) -> list[Diagnostic]:
-    if "diagnostics" in result:
-        return [decode_diagnostic(sent) for sent in result["diagnostics"]]
-    # Replicas before 0.4.0 send only texts.
-    return [
-        Diagnostic("change_failed", "error", warning)
-        if warning.startswith("the change did not succeed: ")
-        else Diagnostic("other", "warning", warning)
-        for warning in result["warnings"]
-    ]
+    """A result without warnings has no `diagnostics`."""
+    return [decode_diagnostic(sent) for sent in result.get("diagnostics", ())]

@@ -319,7 +319,7 @@ class Transport:
 
     def _check_cluster(self, response: HTTPResponse, address: str) -> None:
         """Pins the first cluster that serves a request, because its revisions are meaningless in any other."""
-        # A proxy's own responses, and those of replicas before 0.4.0, have no ID.
+        # A proxy's own responses have no ID.
         cluster = response.headers.get(CLUSTER_HEADER)
         with self._lock:
             if self.cluster is None and (response.status == 200 or "Unum-Revision" in response.headers):

@@ -8,9 +8,7 @@ class Warning(UserWarning):
 
 
 class Error(Exception):
-    """An error. Those from the server have an HTTP `status`, a MySQL error `code`, an `sqlstate` and, from
-    replicas of 0.4.0 and later, a `diagnostic`.
-    """
+    """An error. Those from the server have an HTTP `status`, a MySQL `code`, an `sqlstate` and a `diagnostic`."""
 
     status: int | None = None
     code: int | None = None

@@ -138,7 +138,8 @@ def values_at(follower, revision):
 def test_no_result_differs_from_an_empty_one(replicas, follower):
     call = replicas.next()
     assert (follower.get(), follower.error, follower.wait_for_result(0.01)) == (None, None, None)
-    call.snapshot(1, [], warnings=["a node is down"])
+    diagnostic = {"code": "node_stale", "level": "warning", "message": "a node is down"}
+    call.snapshot(1, [], warnings=["a node is down"], diagnostics=[diagnostic])
     empty = follower.wait_for_result(WAIT_TIMEOUT_S)
     assert empty and empty.rows == () and empty.is_current
     assert (empty.nodes_up, empty.nodes_total, empty.diagnostics[0].message) == (1, 2, "a node is down")
@@ -204,7 +205,7 @@ def test_every_refusal_is_retried_and_the_problem_is_logged_once(replicas, follo
         call.refuse(status)
         call = replicas.next()
         assert follower.get() is None
-        assert "upgrade it" in str(follower.error) if status == 404 else follower.error.status == status
+        assert follower.error.status == status
     call.snapshot(1, [1])
     assert values_at(follower, 1) == [1] and follower.error is None
     assert len(caplog.records) == 1
@@ -377,7 +378,7 @@ def test_wait_lasts_until_its_replica_stops_responding(replicas, pool, sql):
 
 
 def test_only_push_now_is_urgent(replicas):
-    accepted = {"accepted": {"revision": 1, "refused": [], "notes": []}}
+    accepted = {"feature_level": 5, "accepted": {"revision": 1, "refused": [], "notes": []}}
     with Node(replicas.endpoints, "app", "a", interval=0.1, stop_timeout=0) as node:
         replicas.next().reply({"epoch": 1})
         first = replicas.next()

@@ -1,4 +1,4 @@
-"""A node's settings against a scripted replica, for replies that a real one gives only in a race or an upgrade."""
+"""A node against a scripted replica, for replies that a real one gives only in a race or before an upgrade."""
 
 import json
 import queue
@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from support import free_port, logged, until
 
-from unum_client import Node, Setting, SettingsOrigin
+from unum_client import Node, OperationalError, Setting, SettingsOrigin
 from unum_client._node import config_requests, lease, publisher, settings_file
 
 EPOCH = 7
@@ -19,7 +19,9 @@ EPOCH = 7
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         call = self.path.rpartition("/")[2]
-        self.rfile.read(int(self.headers["Content-Length"]))
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if call == "publish":
+            self.server.pushes.append(request)
         self.server.events.append(call)
         reply = self.server.replies.get(call, {})
         with suppress(ConnectionError):
@@ -38,7 +40,7 @@ class Handler(BaseHTTPRequestHandler):
 
 def message(size=None, **fields):
     values = [{"change": size, "key": "size", "value": str(size), "attempts": 0}] if size else []
-    return {"revision": 1, "complete": True, "values": values, "settled": [], **fields}
+    return {"revision": 1, "epoch": EPOCH, "complete": True, "values": values, "settled": [], **fields}
 
 
 @pytest.fixture
@@ -46,12 +48,13 @@ def replica():
     """A call whose reply is None hangs. `events` has the calls and the applied values, in order."""
     with ThreadingHTTPServer(("127.0.0.1", free_port()), Handler) as server:
         server.events = []
+        server.pushes = []
         server.messages = queue.Queue()
         server.ended = threading.Event()
         server.replies = {
             "register": {"epoch": EPOCH},
             "read": message(2, missing=[]),
-            "publish": {"accepted": {"revision": 1, "refused": [], "notes": []}},
+            "publish": {"feature_level": 4, "accepted": {"revision": 1, "refused": [], "notes": []}},
         }
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         yield server
@@ -85,7 +88,27 @@ def test_start_registers_then_applies_and_then_pushes(replica, node):
     assert replica.events[:4] == ["register", "read", 2, "publish"]
 
 
+def test_node_refuses_a_cluster_below_level_4_until_it_is_finalized(replica, node, caplog):
+    refusal = "the cluster is at feature level 3, and this client needs level 4; run `unum upgrade finalize`"
+    replica.replies["publish"]["feature_level"] = 3
+    node.start()
+    for _ in range(2):
+        with pytest.raises(OperationalError, match=refusal):
+            node.push_now()
+    assert (node.status().error, node.status().is_publishing) == (refusal, False)
+    assert len(logged(caplog, "web")) == 1
+
+    # Only the first push, whose reply has shown the level, had rows.
+    _, *probes = replica.pushes
+    assert probes and all(probe["whole"] and probe["refused"] and "tables" not in probe for probe in probes)
+
+    replica.replies["publish"]["feature_level"] = 4
+    until(lambda: node.status().is_publishing)
+    assert any(push.get("tables") for push in replica.pushes[1:])
+
+
 def test_incomplete_message_and_that_of_another_epoch_change_nothing(replica, node):
+    replica.messages.put(message(complete=False))
     replica.messages.put(message(complete=False, epoch=0))
     replica.messages.put(message(epoch=EPOCH + 1))
     replica.messages.put(message(3, epoch=EPOCH - 1))
@@ -95,8 +118,8 @@ def test_incomplete_message_and_that_of_another_epoch_change_nothing(replica, no
     assert applied(replica) == [2, 4]
 
 
-def test_replica_without_the_read_gives_the_values_in_its_first_complete_message(replica, node, caplog):
-    replica.replies["read"] = {"status": 404, "detail": "no such path"}
+def test_first_complete_message_gives_the_values_after_a_failed_read(replica, node, caplog):
+    replica.replies["read"] = {"status": 503, "detail": "no quorum"}
     replica.messages.put(message(complete=False))
     assert node.start(wait=30).wait_for_settings(0) is SettingsOrigin.DEFAULTS
     replica.messages.put(message(3))
@@ -120,7 +143,7 @@ def test_push_does_not_wait_for_the_end_of_a_hanging_read(replica, node, monkeyp
 
 @pytest.mark.parametrize(
     "replies",
-    [{}, {"register": {"held": "by a crashed process"}}, {"read": {"status": 404, "detail": "no such path"}}],
+    [{}, {"register": {"held": "by a crashed process"}}, {"read": {"status": 503, "detail": "no quorum"}}],
     ids=["read", "held", "stream"],
 )
 def test_file_is_not_applied_if_the_cluster_answers(replica, node_with_file, replies):

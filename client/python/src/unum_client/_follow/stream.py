@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from .._interrupt import Interrupt
-from .._transport import CLUSTER_HEADER, NotConnectedError, Transport
+from .._transport import CLUSTER_HEADER, Transport
 from ..errors import Error
 from .events import read_event
 from .result import Position, advance
@@ -48,10 +48,7 @@ class Stream:
             if error.status == 400 or isinstance(error.__cause__, ValueError):
                 # The position may be the cause, and a snapshot does not depend on it.
                 self.position = None
-            if error.status != 404:
-                raise
-            host, port = self._request.transport().addresses[self.replica]
-            raise NotConnectedError(f"{host}:{port} has no /v1/follow; upgrade it to 0.5.0 or later") from error
+            raise
 
     def _read(self, attach: Callable[[socket.socket], None], deliver: Callable[["Stream", Position], None]) -> None:
         def on_connect(connection: socket.socket) -> None:

@@ -59,7 +59,7 @@ def _choices(annotation: Any, aliases: tuple[object, ...]) -> list[Choice]:
 
 
 def _alias_choices(alias: Any, aliases: tuple[object, ...]) -> list[Choice]:
-    """A `type` statement for a scalar is not expanded, because release 0.4.0 types such a column by its values."""
+    """A `type` statement for a scalar is not expanded, so the values give the type of its column."""
     try:
         choices = _choices(alias.__value__, (*aliases, alias))
     except NameError:

@@ -164,7 +164,7 @@ _KINDS: list[tuple[Callable[[type], bool], Kind]] = [
     (_of(str), Kind(TEXT, None, _unchanged)),
     (lambda cls: is_numpy(cls, "bool", "bool_"), Kind(BOOL, bool, bool)),
     (lambda cls: is_numpy(cls, "datetime64"), Kind(TIMESTAMP, _datetime64_microseconds, _from_datetime64)),
-    # NumPy makes it an integer, and release 0.4.0 publishes it as one.
+    # NumPy makes it an integer, and existing tables store it as one.
     (lambda cls: is_numpy(cls, "timedelta64"), Kind(INT64, int, timedelta64_seconds)),
     (_of(numbers.Integral), Kind(INT64, int, int)),
     (_of(numbers.Real), Kind(FLOAT64, float, float)),

@@ -106,7 +106,7 @@ def _decode(hint: Hint, value: object, place: _Place) -> object:
         return _missing(hint, place)
     if hint.type is not object and (len(hint.choices) == 1 or not kinds.is_nested(hint.type)):
         return _convert(hint.choices[0], value, place)
-    # As in release 0.4.0, a column keeps its value if the annotation does not name a single class.
+    # A column keeps its value if the annotation does not name a single class.
     if place.is_in_json or place.is_in_model:
         for choice in sorted(hint.choices, key=lambda choice: _distance(choice, value)):
             with suppress(*kinds.VALUE_ERRORS):

@@ -4,7 +4,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from .._transport import NotConnectedError
 from .lease import ATTEMPT_TIMEOUT_S, Api
 from .options import Options
 from .problems import Problems
@@ -21,17 +20,10 @@ class ConfigRequests:
     def watch_body(self, node: Mapping[str, str]) -> bytes:
         return to_json({"node": node, "in_memory": True, **self._opening_key()})
 
-    def read(self, node: Mapping[str, str], keys: Sequence[str]) -> dict[str, Any] | None:
-        """Returns the current values, or None if no reachable replica has this call, which 0.4.0 lacks."""
+    def read(self, node: Mapping[str, str], keys: Sequence[str]) -> dict[str, Any]:
+        """Asks the replica that has just answered the registration for the current values."""
         body = to_json({"node": node, "keys": keys, **self._opening_key()})
-        first = self._api.transport.preferred
-        count = len(self._api.transport.addresses)
-        for number in range(count):
-            try:
-                return self._api.attempt((first + number) % count, "/v1/config/read", body, ATTEMPT_TIMEOUT_S)
-            except NotConnectedError:
-                continue
-        return None
+        return self._api.attempt(self._api.transport.preferred, "/v1/config/read", body, ATTEMPT_TIMEOUT_S)
 
     def _opening_key(self) -> dict[str, str]:
         certs = self._certs

@@ -22,6 +22,8 @@ BODY_BYTES_PER_S = 256 << 10
 RETRY_FOR_S = 5.0
 # Others can register between two attempts, each of which learns the latest epoch.
 REGISTER_ATTEMPTS_MAX = 5
+# As in the Rust SDK. A replica of the previous release can serve at this level.
+FEATURE_LEVEL_MIN = 4
 
 _RETRYABLE = (408, 429, 503, 504)
 
@@ -88,17 +90,10 @@ class Api:
     ) -> dict[str, Any]:
         # The replica commits an urgent push without waiting for its batch to fill.
         headers = {"Unum-Urgent": "1"} if is_urgent else {}
-        try:
-            with self.transport.post(
-                replica, path, body, headers, timeout, grace=0, on_connect=self._note_ip, keep_alive=self.keep_alive
-            ) as response:
-                reply = read_json(response)
-        except Error as error:
-            if error.status != 404:
-                raise
-            # During a rolling upgrade, another replica can serve the call.
-            host, port = self.transport.addresses[replica]
-            raise NotConnectedError(f"{host}:{port} has no {path}; upgrade it to 0.4.0 or later") from error
+        with self.transport.post(
+            replica, path, body, headers, timeout, grace=0, on_connect=self._note_ip, keep_alive=self.keep_alive
+        ) as response:
+            reply = read_json(response)
         # These failures have status 200. Behind a proxy, only a new connection can reach another replica.
         if reply.get("unavailable") or reply.get("refused"):
             self.keep_alive.drop()
@@ -168,6 +163,8 @@ class Lease:
         self.key = {"node_type": node_type, "id": node_id}
         self.epoch: int | None = None
         self._api, self._after, self._sequence = api, 0, 0
+        # Set while the cluster's feature level is too low. Over HTTP, only the reply to a push has the level.
+        self._level_error: str | None = None
         self._instance = {
             "id": instance or os.urandom(16).hex(),
             "host": socket.gethostname(),
@@ -199,9 +196,12 @@ class Lease:
 
     def push(self, node: bytes, fields: bytes, *, is_urgent: bool = False) -> dict[str, Any]:
         """Sends the next push, whose other JSON members are `fields`, and returns the reply's `accepted`."""
-        self._sequence += 1
-        body = b'{"node":%b,"epoch":%d,"sequence":%d,%b}' % (node, self.epoch or 0, self._sequence, fields)
-        reply = self._api.call("/v1/ingest/publish", body, is_urgent=is_urgent)
+        if self._level_error:
+            # The cluster always rejects this push, so it reports the level and stores no rows.
+            refusal = to_json({"table": "", "why": self._level_error})
+            self._publish(node, b'"whole":true,"refused":[%b]' % refusal, is_urgent=is_urgent)
+
+        reply = self._publish(node, fields, is_urgent=is_urgent)
         if refused := reply.get("refused"):
             if refused["lease_lost"]:
                 self.epoch = None
@@ -209,6 +209,18 @@ class Lease:
             raise OperationalError(refused["message"])
         accepted: dict[str, Any] = reply["accepted"]
         return accepted
+
+    def _publish(self, node: bytes, fields: bytes, *, is_urgent: bool) -> dict[str, Any]:
+        self._sequence += 1
+        body = b'{"node":%b,"epoch":%d,"sequence":%d,%b}' % (node, self.epoch or 0, self._sequence, fields)
+        reply = self._api.call("/v1/ingest/publish", body, is_urgent=is_urgent)
+
+        if (level := reply["feature_level"]) < FEATURE_LEVEL_MIN:
+            cause = f"the cluster is at feature level {level}, and this client needs level {FEATURE_LEVEL_MIN}"
+            self._level_error = f"{cause}; run `unum upgrade finalize`"
+            raise OperationalError(self._level_error)
+        self._level_error = None
+        return reply
 
     def release(self, *, remove: bool, deadline: float) -> None:
         body = to_json({"node": self.key, "epoch": self.epoch, "remove": remove})

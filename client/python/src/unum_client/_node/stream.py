@@ -159,7 +159,7 @@ class Stream:
         """Returns the revision of the values, or 0. After a failure, the next read or the stream brings them."""
         try:
             reply = self._requests.read(read.key, self._desired.keys)
-            if reply is None or self._is_closed:
+            if self._is_closed:
                 return 0
             with self._applying:
                 self._desired.apply_read(reply)
@@ -233,11 +233,11 @@ class Stream:
         with post(replica, "/v1/config/watch", body, {}, SILENCE_TIMEOUT_S, on_connect=self._connected) as response:
             while True:
                 message = self._next_message(response) or message
-                # On 0.4.0, a removal empties the lists, which must not reset the settings of an exiting program.
+                # A buffered message must not change the settings after a stop or the loss of the lease.
                 if self._is_interrupted:
                     return
                 # Another epoch's message describes another process.
-                if message and message.get("epoch", 0) in (0, session.epoch):
+                if message and message["epoch"] == session.epoch:
                     with self._applying:
                         self._desired.follow(message)
                     self._save()
