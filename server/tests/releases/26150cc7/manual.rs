@@ -38,7 +38,7 @@ pub(crate) async fn with_authentication(endpoints: &str, web_1: &Path, root: &Pa
     admin.query("CREATE USER web IDENTIFIED BY 'a long password'").await?;
     admin.query("GRANT PUSH AS TYPE web TO web").await?;
 
-    let user = builder().certificates(Some(Certificates::believed(ca)?)).password("web", "a long password");
+    let user = builder().certificates(Some(Certificates::read_ca(ca)?)).password("web", "a long password");
     let result = user.connect().await?.query("SELECT CURRENT_USER() AS name").await?;
     assert!(result.rows().next().ok_or("no row")?.get::<String>("name")?.starts_with("web"));
 
@@ -115,7 +115,7 @@ async fn tables(endpoints: &str, client: &Client) -> Outcome {
 
     let sql = "SELECT name, depth FROM cluster_queues WHERE name = ?";
     assert_eq!(client.query_with(sql, [to_value("mail")?]).await?.decode::<Queue>()?, [queue]);
-    assert_eq!(client.query("SELECT * FROM cluster_jobs").await?.decode_nested::<Job>()?, [job]);
+    assert_eq!(client.query("SELECT * FROM cluster_jobs").await?.decode::<Job>()?, [job]);
     let result = client.query("SELECT size, requests FROM cluster_pools, cluster_http").await?;
     let row = result.rows().next().ok_or("no row")?;
     assert_eq!((row.get::<Option<f64>>("size")?, row.get::<u64>("requests")?), (Some(4.0), 3));
@@ -212,7 +212,7 @@ async fn publisher(client: &Client) -> Outcome {
     assert!(publisher.pace() >= 1.0);
 
     let sql = "SELECT node_id FROM cluster_backlog WHERE node_type = ? AND depth > ?";
-    let result = client.execute(sql, ["tikv".into(), 0.3.into()]).await?;
+    let result = client.query_with(sql, ["tikv".into(), 0.3.into()]).await?;
     assert!(result.revision > acked.revision);
     assert_eq!(result.rows().next().ok_or("no row")?.get::<String>("node_id")?, "tikv_1");
 
@@ -290,10 +290,10 @@ async fn errors(endpoints: &str, closed_address: &str) -> Outcome {
     let stale = client.clone().with_consistency(Consistency::Stale).query("SELECT CAST('x' AS SIGNED)").await?;
     assert_eq!((stale.replica.to_string().as_str(), stale.diagnostics.len()), ("1", 1));
 
-    let failure = client.execute("SELECT * FROM cluster_missing", []).await.err().ok_or("no error")?;
-    assert_eq!(failure.code, ErrorCode::UnknownTable);
-    assert_eq!(failure.diagnostic.code, unum_client::DiagnosticCode::UnknownTable);
-    assert!(matches!(client.query("SELECT * FROM cluster_missing").await, Err(Error::Refused(_))));
+    let failure = client.query_with("SELECT * FROM cluster_missing", []).await.err().ok_or("no error")?;
+    assert_eq!(failure.code(), ErrorCode::UnknownTable);
+    assert_eq!(failure.diagnostic().code, unum_client::DiagnosticCode::UnknownTable);
+    assert!(matches!(client.query("SELECT * FROM cluster_missing").await, Err(Error::Statement(_))));
     assert!(Error::Refused("by the program".into()).to_string().contains("by the program"));
 
     let closed = Client::builder([closed_address]).timeout(Duration::from_millis(200)).connect().await;
