@@ -16,14 +16,6 @@ pub fn explain_at(path: impl AsRef<Path>, error: &Error) -> String {
     }
 }
 
-/// Like [`explain_at`], for an error of `read_to_string`.
-pub fn explain_text_at(path: impl AsRef<Path>, error: &Error) -> String {
-    match error.kind() {
-        ErrorKind::InvalidData => format!("{error}; use uncompressed UTF-8 text, converted with iconv if necessary"),
-        _ => explain_at(path, error),
-    }
-}
-
 /// Replaces a secret's location in an error, if the location may be the secret itself.
 pub const HIDDEN_NAME: &str = "(name hidden, since it may be the secret itself)";
 

@@ -17,21 +17,16 @@
 
 #![warn(missing_docs)]
 
-#[doc(hidden)]
 pub mod io_error;
 pub mod model;
 pub mod net;
-#[doc(hidden)]
 pub mod owner_only;
 pub mod pki;
 pub mod schemas;
 #[cfg(feature = "full")]
-#[doc(hidden)]
 pub mod stored;
-#[doc(hidden)]
 pub mod stored_text;
-#[doc(hidden)]
 pub mod syntax_error;
-#[doc(hidden)]
+pub mod text;
 pub mod thread;
 pub mod wire;

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::pki::enrollment::EnrolmentToken;
+use unum_proto::{io_error, text};
 use unum_sdk::{backup, compression};
 
 /// How much of a file is examined.
@@ -49,7 +49,8 @@ impl FileKind {
         } else if bytes.contains(&0) && bytes.get(TAR_SIGNATURE_AT..).is_some_and(|rest| rest.starts_with(b"ustar")) {
             Some(Self::Tar)
         } else {
-            Self::of_text(String::from_utf8_lossy(bytes).trim())
+            // The start may end within a character, and a dump is not text.
+            Self::of_text(text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes)).trim())
         }
     }
 
@@ -125,8 +126,7 @@ pub fn explain(path: &Path, expected: FileKind, error: &io::Error) -> String {
              `unumd check --data-dir DIR`"
                 .to_owned()
         }
-        (None, FileKind::Backup) => io_error::explain_at(path, error),
-        (None, _) => io_error::explain_text_at(path, error),
+        (None, _) => io_error::explain_at(path, error),
     }
 }
 

@@ -195,8 +195,7 @@ impl NodeBuilder {
         Self { login: Some((user.into(), password.into())), ..self }
     }
 
-    /// Removes the node and its rows from the cluster when it stops, so that its absence raises no alert. This requires
-    /// feature level 4.
+    /// Removes the node and its rows from the cluster when it stops, so that its absence raises no alert.
     pub fn remove_on_stop(self) -> Self {
         Self { removes_node: true, ..self }
     }

@@ -53,4 +53,6 @@ pub use pending_push::PendingPush;
 pub use settings::{Setting, SettingValue, SettingsOrigin};
 pub use status::NodeStatus;
 pub use tables::TableOptions;
-pub use unum_sdk::{DataType, Diagnostic, DiagnosticCode, Error, ErrorCode, Follower, LiveResult, PendingResult, Value, to_value};
+pub use unum_sdk::{
+    DataType, Diagnostic, DiagnosticCode, Error, ErrorCode, Follower, LiveResult, PendingResult, Value, to_value,
+};

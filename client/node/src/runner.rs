@@ -12,8 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use unum_sdk::config::{InitialSettings, Subscription};
 use unum_sdk::schedule::{Offset, Schedule};
 use unum_sdk::{
-    Certificates, Client, ClientBuilder, Error, FeatureLevel, NodeDescription, NodeKey, OwnInstance, Publisher,
-    TableRefusal,
+    Certificates, Client, ClientBuilder, Error, NodeDescription, NodeKey, OwnInstance, Publisher, TableRefusal,
 };
 
 use crate::settings::{Settings, SettingsFile};

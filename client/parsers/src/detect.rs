@@ -3,7 +3,7 @@
 use super::csv::{Syntax, boxed, layout};
 use super::format::Format;
 use super::json_text::Json;
-use super::{csv, decode, envelope, logfmt, prometheus};
+use super::{csv, envelope, logfmt, prometheus, raw_text};
 
 /// The number of lines sampled to detect the format.
 const LINES: usize = 50;
@@ -11,7 +11,7 @@ const LINES: usize = 50;
 impl Format {
     /// Detects the format from the first lines. Returns `None` if the text is ambiguous or not tabular.
     pub fn of_text(text: &str) -> Option<Self> {
-        format_of(text.strip_prefix('\u{feff}').unwrap_or(text))
+        format_of(text)
     }
 }
 
@@ -34,7 +34,7 @@ fn format_of(text: &str) -> Option<Format> {
     if layout::separator_hint(text).is_some() {
         return Some(Format::Csv);
     }
-    let lines = decode::start(content).lines().filter(|line| !line.trim().is_empty());
+    let lines = raw_text::start(content).lines().filter(|line| !line.trim().is_empty());
     let lines: Vec<&str> = lines.take(LINES).collect();
     let first = lines.first()?.trim();
     let has = |start: &str| lines.iter().any(|line| line.starts_with(start));

@@ -20,7 +20,6 @@ mod columns;
 mod comments;
 mod csv;
 mod datetime;
-mod decode;
 mod detect;
 mod envelope;
 mod error;
@@ -39,6 +38,7 @@ mod options;
 mod pattern;
 mod preview;
 mod prometheus;
+mod raw_text;
 mod report;
 mod schema;
 mod sheet;
@@ -226,13 +226,13 @@ impl Reading {
                 format!("the limit is {TEXT_BYTES_MAX}: push fewer rows"),
             ));
         }
-        let text = decode::text(bytes, !options.verbatim, &mut sheet.report)?;
+        let text = raw_text::prepare(bytes, !options.verbatim, &mut sheet.report)?;
         let had_text = !text.trim().is_empty();
-        let text = decode::skip_lines(text, options.skip_lines.unwrap_or(0));
+        let text = raw_text::skip_lines(text, options.skip_lines.unwrap_or(0));
         if had_text && text.trim().is_empty() && self.columns.is_none() {
             return Err(Invalid::new("the input is empty after --skip-lines", "skip only the lines above the header"));
         }
-        let (text, stated_rows) = decode::split_row_count(&text);
+        let (text, stated_rows) = raw_text::split_row_count(&text);
         let is_delimited = options.delimiter.is_some() || options.no_header || options.comment.is_some();
         let not_delimited = || {
             Invalid::new(
@@ -244,7 +244,7 @@ impl Reading {
             return if is_delimited {
                 Err(not_delimited())
             } else {
-                decode::check_line_ends(text, &mut sheet.report);
+                raw_text::check_line_ends(text, &mut sheet.report);
                 pattern::read(text, pattern, sheet).map(|()| None)
             };
         }
@@ -273,8 +273,8 @@ impl Reading {
             }
         };
         if matches!(format, Format::Columns | Format::Prometheus | Format::Logfmt) {
-            decode::check_line_lengths(text)?;
-            decode::check_line_ends(text, &mut sheet.report);
+            raw_text::check_line_lengths(text)?;
+            raw_text::check_line_ends(text, &mut sheet.report);
         }
         if format == Format::Ndjson && known.is_none() {
             ndjson::check_detected(text, &mut sheet.report);

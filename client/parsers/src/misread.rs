@@ -8,7 +8,7 @@ use super::error::{at, line_of, quoted};
 use super::format::Format;
 use super::json_text;
 use super::sheet::Sheet;
-use super::{decode, names};
+use super::{names, raw_text};
 
 /// The remedy for text in which no header was found.
 pub(super) const REMEDY: &str = "add a header line or pass --no-header --schema, read log lines with --pattern, or \
@@ -16,7 +16,7 @@ pub(super) const REMEDY: &str = "add a header line or pass --no-header --schema,
 
 /// Recognizes form data, and files that are meant for another command.
 pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
-    let start = decode::start(text);
+    let start = raw_text::start(text);
     let is_field = |field: &str| field.matches('=').count() == 1 && !field.contains(char::is_whitespace);
     match format {
         Some(Format::Logfmt) if start.contains('&') && start.trim().split('&').all(is_field) => {
@@ -76,7 +76,7 @@ pub(super) fn check_header(text: &str, format: Format, is_detected: bool, sheet:
 
 /// Finds a JSON object, or an array of them, at the start of a line. Returns the line, and whether it continues.
 fn json_below(text: &str) -> Option<(u64, bool)> {
-    let offset = ["\n{", "\n["].into_iter().filter_map(|start| decode::start(text).find(start)).min()? + 1;
+    let offset = ["\n{", "\n["].into_iter().filter_map(|start| raw_text::start(text).find(start)).min()? + 1;
     let (before, json) = text.split_at(offset);
     // After a quote, it may be a field of CSV.
     if before.contains('"') {

@@ -181,7 +181,6 @@ fn format_is_detected_from_file_name_or_first_line() {
     }
     for (text, format) in [
         (" \n{}", Some(Format::Ndjson)),
-        ("\u{feff}{\"a\": 1}\n", Some(Format::Ndjson)),
         ("a,b\n1,2\n", Some(Format::Csv)),
         ("\"a\",b\n", Some(Format::Csv)),
         ("a\tb\n1\t2,5\n", Some(Format::Tsv)),

@@ -1,6 +1,6 @@
 //! Editing of the previous statement in the user's external editor.
 
-use std::io::{Read, Seek, Write};
+use std::io::Write;
 use std::process::Command;
 
 use unum_proto::io_error;
@@ -25,14 +25,5 @@ pub(crate) fn edit(text: &str) -> Result<String, Error> {
         return Err(Error::Refused(format!("the editor {editor} failed: {status}; set VISUAL to an installed editor")));
     }
     // Read by path, because the editor may have replaced the file.
-    let mut edited = String::new();
-    match std::fs::read_to_string(file.path()) {
-        Ok(text) => edited = text,
-        Err(_) => {
-            file.rewind()
-                .and_then(|()| file.read_to_string(&mut edited))
-                .map_err(|e| failed("cannot read the edited file", &e))?;
-        }
-    }
-    Ok(edited)
+    unum_proto::text::read_file(file.path()).map_err(|e| failed("cannot read the edited file", &e))
 }

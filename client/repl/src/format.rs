@@ -76,12 +76,7 @@ pub(crate) fn write_rows(
         Format::Table => writeln!(out, "{}", aligned(result, presets::UTF8_FULL_CONDENSED, shown_there)?)?,
         Format::Vertical => vertical(result, out)?,
         Format::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
-        Format::Csv
-        | Format::CsvSafe
-        | Format::Tsv
-        | Format::TsvRaw
-        | Format::Json
-        | Format::Ndjson => {
+        Format::Csv | Format::CsvSafe | Format::Tsv | Format::TsvRaw | Format::Json | Format::Ndjson => {
             out.write_all(&machine_readable(result, format, is_first))?;
         }
     }
@@ -146,7 +141,11 @@ fn texts(batch: &RecordBatch) -> Vec<Vec<String>> {
 /// Row limit for aligned tables, which must measure every row before printing the first.
 const ALIGNED_ROWS_MAX: usize = 1_000_000;
 
-fn aligned(result: &QueryResult, preset: &str, shown: fn(&str) -> String) -> Result<Table, ArrowError> {
+fn aligned(
+    result: &QueryResult,
+    preset: comfy_table::TableStyle,
+    shown: fn(&str) -> String,
+) -> Result<Table, ArrowError> {
     if result.row_count() > ALIGNED_ROWS_MAX {
         let what = format!(
             "cannot format {} rows as a table (the limit is {ALIGNED_ROWS_MAX}); use --format csv",
@@ -155,7 +154,7 @@ fn aligned(result: &QueryResult, preset: &str, shown: fn(&str) -> String) -> Res
         return Err(ArrowError::InvalidArgumentError(what));
     }
     let mut table = Table::new();
-    table.load_preset(preset);
+    table.load_style(preset);
     table.set_header(result.schema.fields().iter().map(|field| shown(field.name())));
     for batch in result.batches() {
         for row in texts(batch) {

@@ -192,8 +192,7 @@ fn identifier<'a>(command: &str, argument: &'a str) -> Result<&'a str, Error> {
 
 fn format(name: &str) -> Result<Format, Error> {
     Format::from_str(name, true).map_err(|_| {
-        let names: Vec<_> =
-            Format::value_variants().iter().filter_map(|format| format.to_possible_value()).collect();
+        let names: Vec<_> = Format::value_variants().iter().filter_map(|format| format.to_possible_value()).collect();
         let names: Vec<_> = names.iter().map(|value| value.get_name()).collect();
         Error::Refused(format!("unknown format {name:?}; use {}", names.join(", ")))
     })

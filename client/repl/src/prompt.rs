@@ -95,11 +95,11 @@ async fn run_all(runner: &mut Runner<'_>, text: &str) -> Flow {
 /// Runs the user's `sqlrc`. Errors are reported but do not prevent the shell from starting.
 async fn startup(runner: &mut Runner<'_>) {
     let Some(path) = user_path("XDG_CONFIG_HOME", ".config", "sqlrc") else { return };
-    let text = match std::fs::read_to_string(&path) {
+    let text = match unum_proto::text::read_file(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return,
         Err(error) => {
-            let why = io_error::explain_text_at(&path, &error);
+            let why = io_error::explain_at(&path, &error);
             return report(&Error::Refused(format!("{} cannot be read: {why}", path.display())));
         }
     };

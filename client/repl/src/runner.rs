@@ -236,8 +236,8 @@ impl<'a> Runner<'a> {
                 "includes are nested more than {READS_NESTED_MAX} levels deep; remove the cycle"
             )));
         }
-        let text =
-            std::fs::read_to_string(path).map_err(|e| refused(file_kind::explain(path.as_ref(), FileKind::Sql, &e)))?;
+        let text = unum_proto::text::read_file(path)
+            .map_err(|e| refused(file_kind::explain(path.as_ref(), FileKind::Sql, &e)))?;
         self.reads += 1;
         let flow = Box::pin(self.all(&text)).await;
         self.reads -= 1;

@@ -77,9 +77,8 @@ fn command(text: &str) -> Option<(Command, usize, &str)> {
     Some((command, word.len(), rest()))
 }
 
-/// Splits a text, ignoring a byte order mark.
+/// Splits a text into statements and commands.
 pub(crate) fn split(text: &str) -> Split {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     // The same text with LF for each lone CR outside quotes: a replica would let a line comment run past a CR.
     let mut with_lf = text.to_owned();
     let mut parts = Vec::new();
@@ -241,7 +240,7 @@ mod tests {
             ("SELECT 'open;", vec![sql("SELECT 'open;")], false),
             ("SELECT 1;\n/* a\nSELECT 2;", vec![sql("SELECT 1"), unclosed(2, "/* a\nSELECT 2;")], false),
             ("SELECT 1 /* a;", vec![unclosed(1, "SELECT 1 /* a;")], false),
-            ("\u{feff}SELECT 1;\r\nSELECT 2;", vec![sql("SELECT 1"), sql("SELECT 2")], true),
+            ("SELECT 1;\r\nSELECT 2;", vec![sql("SELECT 1"), sql("SELECT 2")], true),
             (
                 "-- c\rSELECT 'a\rb';\r\\d t\rSELECT 2;",
                 vec![sql("-- c\nSELECT 'a\rb'"), meta("\\d t"), sql("SELECT 2")],

@@ -133,7 +133,8 @@ impl OpeningKey {
         if !path.exists() {
             make(dir, &path).map_err(|e| to_error(&e))?;
         }
-        let read = PrivatePkcs8KeyDer::from_pem_file(&path).map_err(|e| to_error(&e))?;
+        let pem = crate::text::read_file(&path).map_err(|e| to_error(&e))?;
+        let read = PrivatePkcs8KeyDer::from_pem_slice(pem.as_bytes()).map_err(|e| to_error(&e))?;
         let key = read.secret_pkcs8_der().strip_prefix(&PKCS8_HEAD);
         let private = key.map(PrivateKey::from_bytes).ok_or_else(|| to_error(&"not an X25519 private key"))?;
         Ok(Self::of(private.map_err(|e| to_error(&e))?))

@@ -52,7 +52,7 @@ impl KeyFile {
             ))
         };
         let decode = |text: &str| <[u8; KEY_BYTES]>::try_from(STANDARD.decode(text).ok()?).ok();
-        let text = fs::read_to_string(path).map_err(|e| match io_error::path_remedy(path, &e) {
+        let text = unum_proto::text::read_file(path).map_err(|e| match io_error::path_remedy(path, &e) {
             _ if path.to_str().and_then(decode).is_some() => Error::Refused(
                 "--key-file takes a path, not the key itself; put the key in a file with mode 0600, and pass its path"
                     .into(),

@@ -7,12 +7,12 @@ use tokio_util::sync::CancellationToken;
 use unum_host::Program;
 use unum_proto::wire::Collector;
 
-use crate::source::Account;
 use super::Database;
 use crate::readers::collector::{Answer, Failure};
 use crate::readers::context::Context;
 use crate::readers::kill::Sessions;
 use crate::readers::logs::Logging;
+use crate::source::Account;
 use crate::source::grants::Accounts;
 use crate::source::{Kind, Source, SourceSpec};
 

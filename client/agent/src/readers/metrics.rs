@@ -4,10 +4,10 @@ use unum_host::process::ProcessFacts;
 use unum_proto::model::{DiagnosticCode, TableSnapshot, Value};
 use unum_proto::schemas;
 
-use crate::source::wildcard::matches;
 use super::http::Answer;
 use super::rows::Rows;
 use crate::parsers::{Format, Reading as TextReading};
+use crate::source::wildcard::matches;
 use crate::source::{Missing, Reading, SourceSpec, TableSelection};
 
 /// Selects metrics by name.

@@ -49,7 +49,8 @@ pub(crate) fn client_config(tls: &Tls, verify: Verify) -> Result<ClientConfig, S
     let builder = builder.map_err(|e| e.to_string())?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     match (&tls.cert, &tls.key) {
         (Some(cert), Some(key)) => {
-            let read = PrivateKeyDer::from_pem_file(key)
+            let pem = unum_proto::text::read_file(key).map_err(|e| format!("{}: {e}", key.display()))?;
+            let read = PrivateKeyDer::from_pem_slice(pem.as_bytes())
                 .map_err(|e| format!("{}: {e}; set tls.key to an unencrypted PEM private key", key.display()))?;
             builder
                 .with_client_auth_cert(certificates_in(cert)?, read)
@@ -81,9 +82,21 @@ pub(crate) fn check_files(tls: &Tls) -> Result<(), String> {
     client_config(tls, Verify::Full).map(drop)
 }
 
-/// The CA path and the client certificate and key paths, for drivers that load the files themselves.
-pub(crate) fn files(tls: &Tls) -> (Option<PathBuf>, Option<(PathBuf, PathBuf)>) {
-    (tls.ca.clone(), tls.cert.clone().zip(tls.key.clone()))
+/// The PEM text of a client's certificate and key.
+type ClientPem = (Vec<u8>, Vec<u8>);
+
+/// Reads the trusted certificates and the client's PEM files, for a driver that configures TLS itself.
+pub(crate) fn read_pem_files(tls: &Tls) -> Result<(Option<Vec<u8>>, Option<ClientPem>), String> {
+    reject_inline_pem(tls)?;
+    let read = |path: &PathBuf| match unum_proto::text::read_file(path) {
+        Ok(text) => Ok(text.into_bytes()),
+        Err(error) => Err(format!("{}: {}", path.display(), unum_proto::io_error::explain_at(path, &error))),
+    };
+    let client = match (&tls.cert, &tls.key) {
+        (Some(cert), Some(key)) => Some((read(cert)?, read(key)?)),
+        _ => None,
+    };
+    Ok((tls.ca.as_ref().map(read).transpose()?, client))
 }
 
 /// Removes a parameter that the driver does not know from a URL, and returns its last value.

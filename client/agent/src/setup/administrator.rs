@@ -308,7 +308,13 @@ impl Administrator {
     ) -> Result<Box<dyn Accounts>, String> {
         let ca = self.tls_ca.as_ref().or(access.ca.as_ref()).cloned();
         let tls = Tls { ca, cert: access.cert.clone(), key: access.key.clone() };
-        let spec = SourceSpec { tls, timeout: access.timeout, rows_max: access.rows_max, exclude_databases, ..self.target.default_spec() };
+        let spec = SourceSpec {
+            tls,
+            timeout: access.timeout,
+            rows_max: access.rows_max,
+            exclude_databases,
+            ..self.target.default_spec()
+        };
         let spec = login(&self.target, &spec, user, password).ok_or("the account needs a password")?;
         self.target.database.accounts(&spec, &self.program)
     }

@@ -63,8 +63,9 @@ struct Entry {
 impl Entry {
     fn all_of(node: &NodeSpec) -> impl Iterator<Item = Self> {
         let sources = node.sources.iter().enumerate();
-        sources
-            .filter_map(|(number, source)| Some(Self { node: node.clone(), number, engine: source.engine().database()? }))
+        sources.filter_map(|(number, source)| {
+            Some(Self { node: node.clone(), number, engine: source.engine().database()? })
+        })
     }
 
     /// The server and account, and the password if it is in the URL.

@@ -4,7 +4,6 @@ use toml_edit::{InlineTable, Value};
 use unum_host::Program;
 use unum_sdk::{DiagnosticCode, Error};
 
-use crate::source::Account;
 use super::add::{new_password, path_value};
 use super::administrator::{Access, Admin, Request, variable};
 use super::edit::{AgentFile, name};
@@ -13,6 +12,7 @@ use super::target::{Target, sanitize};
 use crate::engines::Database;
 use crate::runtime::check::{Print, SCRIPT_TIMEOUT};
 use crate::runtime::manifest::NodeSpec;
+use crate::source::Account;
 use crate::source::{Secret, within};
 
 const PASSWORD_VARIABLE: &str = "UNUM_COLLECTOR_PASSWORD";

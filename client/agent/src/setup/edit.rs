@@ -9,6 +9,7 @@ use toml_edit::{Document, Item, Table};
 use unum_host::shared_file::{check_replaceable, look, replace};
 use unum_proto::io_error;
 use unum_proto::owner_only;
+use unum_proto::text::decode;
 use unum_sdk::Error;
 use url::Url;
 
@@ -147,7 +148,7 @@ impl AgentFile {
     /// Fails if [`Self::edit`] would.
     pub(super) fn check_edit(&self, change: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Error> {
         look(&self.path, FILE_BYTES_MAX)
-            .and_then(|before| change(&String::from_utf8_lossy(&before.bytes)))
+            .and_then(|before| change(&decode(&before.bytes).map_err(|invalid| invalid.to_string())?))
             .and_then(|_| check_replaceable(&self.path))
             .map_err(|why| self.error(why))
     }
@@ -199,10 +200,11 @@ impl AgentFile {
         Ok(directory)
     }
 
+    /// Rewrites the file as UTF-8 without a byte order mark.
     pub(super) fn edit(&self, change: impl FnOnce(&str) -> Result<String, String>) -> Result<(), Error> {
         let _lock = self.lock().map_err(|error| self.error(io_error::explain(&error)))?;
         let edited = look(&self.path, FILE_BYTES_MAX).and_then(|before| {
-            let text = change(std::str::from_utf8(&before.bytes).map_err(|error| error.to_string())?)?;
+            let text = change(&decode(&before.bytes).map_err(|invalid| invalid.to_string())?)?;
             if text.len() as u64 > FILE_BYTES_MAX {
                 return Err(format!("the file would exceed {FILE_BYTES_MAX} bytes; use a second agent"));
             }
@@ -266,8 +268,7 @@ fn without_node(text: &str, node: &NodeSpec) -> Result<String, String> {
     let mut edited = kept.concat();
     if expected.nodes.is_empty() && !edited.contains(HEADER.trim_end()) {
         let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
-        let start = edited.len() - edited.trim_start_matches('\u{feff}').len();
-        edited.insert_str(start, &HEADER.replace('\n', newline));
+        edited.insert_str(0, &HEADER.replace('\n', newline));
     }
     match File::parse(edited.as_bytes()) == Ok(expected) {
         true => Ok(edited),
@@ -300,9 +301,9 @@ mod tests {
         for (mark, newline) in [("", "\n"), ("\u{feff}", "\r\n")] {
             let dir = tempfile::tempdir().unwrap();
             let (real, link) = (dir.path().join("real"), dir.path().join("agent.toml"));
-            let text = |parts: &[&str]| mark.to_owned() + &parts.concat().replace('\n', newline);
+            let text = |parts: &[&str]| parts.concat().replace('\n', newline);
             let read = || std::fs::read_to_string(&real).unwrap();
-            std::fs::write(&real, text(&[TOP, FIRST, SECOND]).trim_end()).unwrap();
+            std::fs::write(&real, mark.to_owned() + text(&[TOP, FIRST, SECOND]).trim_end()).unwrap();
             std::fs::set_permissions(&real, PermissionsExt::from_mode(0o640)).unwrap();
             symlink(&real, &link).unwrap();
             let file = AgentFile::new(&link).unwrap();

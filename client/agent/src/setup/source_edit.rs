@@ -83,8 +83,8 @@ mod tests {
             ),
             ("source = [{ kind = 'redis' }] # end\n", "source = [{ kind = 'redis', allow_kill = true }] # end\n"),
         ] {
-            for (mark, newline) in [("", "\n"), ("\u{feff}", "\r\n")] {
-                let text = |rest: &str| format!("{mark}{START}{rest}").replace('\n', newline);
+            for newline in ["\n", "\r\n"] {
+                let text = |rest: &str| format!("{START}{rest}").replace('\n', newline);
                 assert_eq!(allow_kill(&text(before), None), Ok(text(after)));
             }
         }

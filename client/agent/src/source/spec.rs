@@ -352,8 +352,7 @@ impl Secret {
                 })
                 .map_err(|why| format!("the credential {HIDDEN_NAME}: {why}"))?,
         };
-        let mut text = String::new();
-        std::io::Read::read_to_string(&mut std::io::Read::take(file, SECRET_BYTES_MAX), &mut text)
+        let text = unum_proto::text::read(std::io::Read::take(file, SECRET_BYTES_MAX))
             .map_err(|e| format!("{self:?}: {e}"))?;
         Ok(text.lines().next().unwrap_or_default().to_owned())
     }
@@ -540,7 +539,8 @@ mod tests {
 
     #[test]
     fn local_sources_are_recognized_from_the_url() {
-        let is_local = |url: &str| SourceSpec { url: Some(url.into()), ..SourceSpec::new(Kind::Postgres) }.has_local_url();
+        let is_local =
+            |url: &str| SourceSpec { url: Some(url.into()), ..SourceSpec::new(Kind::Postgres) }.has_local_url();
         for url in [
             "mysql://unum@127.0.0.1:3306",
             "postgres://unum@[::1]:5432/app",

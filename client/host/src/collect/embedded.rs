@@ -51,7 +51,7 @@ impl EmbeddedCollector {
         Self { host: HostCollector::new(), facts, disks, devices_read_at: Instant::now(), process, cpu, last: None }
     }
 
-    /// Reads `node_info` for `node`. Every column exists at feature level 1, so any cluster accepts the table.
+    /// Reads `node_info` for `node`.
     ///
     /// Rates over less than 200 ms are noise. The first call therefore blocks until the collector is that old, and a
     /// call that soon after a reading repeats its measurements.

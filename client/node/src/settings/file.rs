@@ -39,8 +39,8 @@ impl SettingsFile {
         if !found.is_file() || found.len() > BYTES_MAX {
             return Err(io::Error::new(FOREIGN, format!("it is not a regular file of up to {BYTES_MAX} bytes")));
         }
-        let text = std::fs::read_to_string(&self.path)?;
-        let Contents { format, node_type, values } = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        let text = unum_proto::text::read_file(&self.path)?;
+        let Contents { format, node_type, values } = serde_json::from_str(&text)
             .map_err(|error| io::Error::new(if error.is_data() { FOREIGN } else { ErrorKind::InvalidData }, error))?;
         if format != FORMAT {
             return Err(io::Error::new(FOREIGN, format!("it has the unknown format {format}")));

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::records::{Record, Records, Syntax};
 use crate::options::{Decimal, Delimiter};
-use crate::{datetime, decode, number};
+use crate::{datetime, number, raw_text};
 
 /// The delimiters that are detected, in order of preference.
 pub(crate) const DELIMITERS: [u8; 4] = [b'\t', b';', b',', b'|'];
@@ -84,7 +84,7 @@ pub(super) fn is_data(text: &str) -> bool {
 
 impl<'a> Sample<'a> {
     fn of(text: &'a str, delimiter: u8, syntax: Syntax<'a>) -> Self {
-        let start = decode::start(text);
+        let start = raw_text::start(text);
         let mut cursor = Records { rest: start, line: 1, delimiter, has_quotes: true, syntax };
         let mut sample = Self { delimiter, records: Vec::new(), malformed: 0 };
         let mut record = Record::default();

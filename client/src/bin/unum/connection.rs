@@ -110,13 +110,13 @@ fn is_default_accessible(dir: &Path) -> bool {
 impl Profile {
     fn read(dir: &Path) -> Result<Self, String> {
         let path = dir.join(PROFILE_FILE);
-        let text = std::fs::read_to_string(&path).map_err(|e| {
+        let text = unum_proto::text::read_file(&path).map_err(|e| {
             let siblings = dir.parent().and_then(|all| all.read_dir().ok()).into_iter().flatten().flatten();
             let names: Vec<_> = siblings
                 .filter(|other| other.path() != dir)
                 .map(|other| other.file_name().display().to_string())
                 .collect();
-            if e.kind() == std::io::ErrorKind::PermissionDenied {
+            if matches!(e.kind(), std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::InvalidData) {
                 return format!("the profile {} cannot be read: {}", path.display(), explain_at(&path, &e));
             }
             let remedy = match names.is_empty() {

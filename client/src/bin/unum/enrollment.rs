@@ -67,7 +67,7 @@ pub(crate) fn complete(
     let enrolled = match token.and_then(|token| token.host.as_ref()) {
         Some((_, endpoints)) => Some(endpoints.clone()),
         None if path.exists() => {
-            let text = std::fs::read_to_string(&path);
+            let text = unum_proto::text::read_file(&path);
             Some(split(&text.map_err(|error| {
                 Error::Refused(format!("cannot read {}: {}", path.display(), io_error::explain(&error)))
             })?))

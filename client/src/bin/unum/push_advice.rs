@@ -7,7 +7,8 @@ const EXCERPT_CHARS_MAX: usize = 160;
 
 /// A further line for an error, which quotes the start of the input unless it is binary or may be a secret.
 pub(crate) fn excerpt(bytes: &[u8]) -> Option<String> {
-    let line = std::str::from_utf8(bytes).ok()?.trim_start().lines().next()?;
+    let text = unum_proto::text::decode(bytes).ok()?;
+    let line = text.trim_start().lines().next()?;
     let is_one_word = !line.contains([' ', '\t', ',', ';']);
     let is_secret = is_one_word || is_secret_statement(line) || FileKind::of(bytes).is_some_and(FileKind::is_secret);
     let start: String = line.chars().take(EXCERPT_CHARS_MAX).collect();

@@ -93,10 +93,10 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
 
 /// Reads a script, and reports input of another kind. Secrets are rejected, because syntax errors would quote them.
 fn read_script(path: &Path, input: std::io::Result<impl Read>) -> Result<String, String> {
-    let explain = |error| io_error::explain_text_at(path, &error);
+    let explain = |error| io_error::explain_at(path, &error);
     let mut bytes = Vec::new();
     input.and_then(|mut input| input.read_to_end(&mut bytes)).map_err(explain)?;
-    let text = std::io::read_to_string(bytes.as_slice());
+    let text = unum_proto::text::read(bytes.as_slice());
     match FileKind::of(&bytes).or_else(|| FileKind::at(path)) {
         Some(FileKind::Sql) | None => {}
         Some(kind) if text.is_err() || kind.is_secret() => return Err(kind.advice().to_string()),

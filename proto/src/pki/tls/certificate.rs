@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::CertificateDer;
+use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::{self, PemObject};
 use sha2::{Digest, Sha256};
 use x509_cert::der::Decode;
@@ -13,6 +14,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 
 use crate::io_error;
 use crate::model::{Identity, Invalid};
+use crate::text;
 
 /// Reads all certificates from a PEM file.
 ///
@@ -24,14 +26,23 @@ pub fn certificates_in(path: &Path) -> Result<Vec<CertificateDer<'static>>, Stri
 
 pub(super) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Invalid> {
     let to_error = |error| pem_error(path, "certificate", error);
-    let all =
-        CertificateDer::pem_file_iter(path).map_err(to_error)?.collect::<Result<Vec<_>, _>>().map_err(to_error)?;
+    let pem = text::read_file(path).map_err(pem::Error::Io).map_err(to_error)?;
+    let all = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>().map_err(to_error)?;
     if all.is_empty() { Err(to_error(pem::Error::NoItemsFound)) } else { Ok(all) }
 }
 
+pub(super) fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Invalid> {
+    let to_error = |error| pem_error(path, "private key", error);
+    let pem = text::read_file(path).map_err(pem::Error::Io).map_err(to_error)?;
+    PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(to_error)
+}
+
 /// Explains why the PEM file at `path` yielded no `item`.
-pub(super) fn pem_error(path: &Path, item: &str, error: pem::Error) -> Invalid {
+fn pem_error(path: &Path, item: &str, error: pem::Error) -> Invalid {
     let (cause, remedy) = match error {
+        pem::Error::Io(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+            ("the file is binary, or its text is not UTF-8".to_owned(), None)
+        }
         pem::Error::Io(error) => (error.to_string(), io_error::path_remedy(path, &error)),
         pem::Error::NoItemsFound => (format!("no {item} found"), None),
         // Omit the parser's message, because it can quote a line of a private key.

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SigningKey;
 use rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 
-use super::certificate::{Validity, holds, pem_error, read_certificates};
+use super::certificate::{Validity, holds, read_certificates, read_private_key};
 use super::config::{client_config, server_config};
 use super::identity_map::{IDENTITIES_FILE, IdentityMap};
 use super::verifier::{ServerVerifier, TrustStore};
@@ -83,10 +83,7 @@ impl Loaded {
         // If either the certificate or the key exists, require both, so that a lost file is reported.
         let is_shown = presents_certificate && (path.exists() || dir.join(KEY_FILE).exists());
         let chain = if is_shown { read_certificates(&existing(CERTIFICATE_FILE)?)? } else { Vec::new() };
-        let key = || {
-            let path = existing(KEY_FILE)?;
-            PrivateKeyDer::from_pem_file(&path).map_err(|error| pem_error(&path, "private key", error))
-        };
+        let key = || read_private_key(&existing(KEY_FILE)?);
         let authority = |name: &str| -> Result<Arc<RootCertStore>, Invalid> {
             let path = existing(name)?;
             let mut roots = RootCertStore::empty();
@@ -111,7 +108,7 @@ impl Loaded {
         })?;
         let text = |name: &str| -> Result<Arc<str>, Invalid> {
             let path = dir.join(name);
-            std::fs::read_to_string(&path).map(Arc::from).map_err(|e| to_error(format!("{}: {e}", path.display())))
+            crate::text::read_file(&path).map(Arc::from).map_err(|e| to_error(format!("{}: {e}", path.display())))
         };
         let (mut servers, mut signs, mut issuers, mut clients_authority) = (None, None, Vec::new(), None);
         if let Some(Identity { authority: id, who: Who::Replica(_) }) = &own {
@@ -180,7 +177,7 @@ impl Issuer {
     /// Loads the certificate and key from `dir`. Returns `None` unless both files are readable.
     fn read(dir: &Path, signs_for: IssuerKind) -> Result<Option<Self>, String> {
         let [file, key_file] = signs_for.issuer_files();
-        let read = |name: &str| std::fs::read_to_string(dir.join(name)).ok();
+        let read = |name: &str| crate::text::read_file(dir.join(name)).ok();
         let (Some(certificate), Some(key)) = (read(file), read(key_file)) else { return Ok(None) };
         let to_error = |why: String| format!("{}: {why}", dir.join(file).display());
         let parsed = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|e| to_error(e.to_string()))?;

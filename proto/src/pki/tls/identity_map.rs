@@ -74,7 +74,7 @@ impl IdentityMap {
     /// If the file cannot be read or has an invalid rule.
     pub(super) fn in_dir(dir: &Path, authority: &CertificateDer<'_>) -> Result<Self, Invalid> {
         let path = dir.join(IDENTITIES_FILE);
-        let text = match std::fs::read_to_string(&path) {
+        let text = match crate::text::read_file(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Self::Own),
             Err(error) => return Err(Invalid::new(format!("{}: {error}", path.display()), "make it readable")),

@@ -197,7 +197,7 @@ impl Format {
             _ => return None,
         }
         let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
-        encoded.bytes_of(&(lines.join(end) + end)).ok()
+        Some(encoded.bytes_of(&(lines.join(end) + end)))
     }
 
     /// The file without the line that sets a key, in a format with one setting per line.
@@ -206,7 +206,7 @@ impl Format {
         let text = &encoded.text;
         let option = key.strip_prefix("mysqld.").filter(|_| self == Self::MySql);
         if let Some(after) = option.and_then(|name| mysql::without_override(text, name)) {
-            return encoded.bytes_of(&after);
+            return Ok(encoded.bytes_of(&after));
         }
         let spelled = self.spelled(bytes, key);
         let key = spelled.as_deref().unwrap_or(key);
@@ -223,7 +223,7 @@ impl Format {
         if values(self.parse(&after)?) != expected {
             return Err(format!("cannot remove {key}: it is set more than once; edit the file manually"));
         }
-        encoded.bytes_of(&after)
+        Ok(encoded.bytes_of(&after))
     }
 
     /// Returns the contents with one value replaced. Reparses the result to verify that nothing else changed.
@@ -256,7 +256,7 @@ impl Format {
             );
             return Err(ConfigOutcome::Rejected(why));
         }
-        encoded.bytes_of(&after).map_err(|why| ConfigOutcome::Rejected(format!("{key}: {why}")))
+        Ok(encoded.bytes_of(&after))
     }
 }
 
@@ -360,7 +360,7 @@ impl ConfigFile {
     pub(crate) async fn append_server_option(&mut self, name: &str, value: &str) -> Result<(), String> {
         self.edit(|bytes| {
             let encoded = Encoded::of(bytes, Format::MySql)?;
-            encoded.bytes_of(&mysql::with_override(&encoded.text, name, value)?)
+            Ok(encoded.bytes_of(&mysql::with_override(&encoded.text, name, value)?))
         })
         .await
     }

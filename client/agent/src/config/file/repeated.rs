@@ -101,7 +101,7 @@ impl Format {
             }
         }
         self.parse(&text)?;
-        encoded.bytes_of(&text)
+        Ok(encoded.bytes_of(&text))
     }
 
     /// Each line of a setting: its place including the line's end, and its value.

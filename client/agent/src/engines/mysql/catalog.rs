@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use mysql_async::{Conn, Error};
 
-use crate::source::SourceSpec;
 use super::flavor::Flavor;
 use super::gaps::{self, Parts};
 use super::sequences;
@@ -18,6 +17,7 @@ use super::session::{integer, named, rows};
 use super::workload::{OBJECTS_MAX, SYSTEM_SCHEMAS, TABLE_KEY, index_reads, join, too_many_tables};
 use crate::readers::definitions::Listing;
 use crate::readers::rows::{Named, text, text_ref};
+use crate::source::SourceSpec;
 
 /// The tables that [`Catalog::read`] provides.
 pub(super) const TABLES: [&str; 5] =

@@ -14,17 +14,15 @@ use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::wire::Collector;
 use unum_sdk::DataType;
 
-use crate::source::Account;
 use super::connection::connect;
 use super::defaults;
 use super::flavor::Flavor;
 use super::grants::granted;
 use super::replication::upstreams;
 use super::session::{Session, identifier, one};
-use crate::readers::collector::{
-    Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, logging_in, querying, within,
-};
+use crate::readers::collector::{Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, logging_in, querying, within};
 use crate::readers::redact::Dialect;
+use crate::source::Account;
 use crate::source::SourceSpec;
 
 const ER_NO_SUCH_THREAD: u16 = 1094;

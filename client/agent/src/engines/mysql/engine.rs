@@ -6,7 +6,6 @@ use unum_host::Program;
 use unum_proto::wire::Collector;
 use url::Url;
 
-use crate::source::Account;
 use super::grants::{COMPOUND, MysqlAccounts};
 use super::{Mysql, collector, error_log, message_files, remedies};
 use crate::config::file::Format;
@@ -17,6 +16,7 @@ use crate::readers::context::Context;
 use crate::readers::kill::Sessions;
 use crate::readers::logs::Logging;
 use crate::readers::redact::Dialect;
+use crate::source::Account;
 use crate::source::grants::{Accounts, Script};
 use crate::source::{Kind, Source, SourceError, SourceSpec};
 

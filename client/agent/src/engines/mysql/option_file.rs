@@ -53,7 +53,7 @@ pub(super) fn configure(facts: &Named, is_local: bool) -> Result<Configured, Str
 
 /// Appends the lines that the file lacks, and returns them.
 fn add_lines<'a>(path: &Path, lines: &[&'a str]) -> io::Result<Vec<&'a str>> {
-    let before = match fs::read_to_string(path) {
+    let before = match unum_proto::text::read_file(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => HEADER.to_owned(),
         read => read?,
     };

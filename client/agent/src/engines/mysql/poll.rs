@@ -10,7 +10,6 @@ use unum_host::process::{ProcessFacts, ProcessSelector};
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::current;
 
-use crate::source::Scope;
 use super::catalog::{self, Catalog};
 use super::deadlocks::Deadlocks;
 use super::error_log::ErrorLog;
@@ -28,12 +27,13 @@ use super::summary::Summary;
 use super::transactions::{LONG_QUEUE, LONG_QUEUE_POLLS, Transactions};
 use super::{definitions, identity, memory, replication, settings, tables, tidb, topology, workload};
 use crate::readers::budget::SESSION_TABLES;
-use crate::readers::context::{Context};
+use crate::readers::context::Context;
 use crate::readers::definitions::Definitions;
 use crate::readers::digest::Digests;
 use crate::readers::redact::Dialect;
 use crate::readers::rows::{Named, text_ref};
 use crate::readers::samples::{SESSIONS_MAX, Samples};
+use crate::source::Scope;
 use crate::source::{Missing, Reading, SourceError, SourceSpec, TableSelection};
 
 /// The tables that `exclude_databases` applies to.

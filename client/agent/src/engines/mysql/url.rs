@@ -3,7 +3,7 @@
 use mysql_async::{ClientIdentity, Opts, OptsBuilder, SslOpts};
 
 use crate::engines::remedies;
-use crate::readers::tls::{files, take_parameter};
+use crate::readers::tls::{read_pem_files, take_parameter};
 use crate::source::SourceSpec;
 
 /// The driver skips the host name check only if rustls's error contains this text. Current rustls words the error
@@ -27,7 +27,7 @@ pub(super) fn parse(spec: &SourceSpec) -> Result<(Opts, bool), String> {
     })?;
     let is_required = opts.ssl_opts().is_some() || spec.tls != Default::default();
     let allows_plain = !is_required && matches!(mode.as_deref(), None | Some("PREFERRED"));
-    let (ca, identity) = files(&spec.tls);
+    let (ca, identity) = read_pem_files(&spec.tls)?;
     let has_ca = ca.is_some();
     let strict = SslOpts::default()
         .with_disable_built_in_roots(has_ca)

@@ -10,15 +10,13 @@ use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::wire::Collector;
 use unum_sdk::{DataType, DiagnosticCode};
 
-use crate::source::Account;
 use super::cancel::cancel;
 use super::login::Login;
 use super::session::Session;
-use crate::readers::collector::{
-    Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, logging_in, querying, within,
-};
+use crate::readers::collector::{Answer, CLOSE_TIMEOUT, Failure, SERVER_GRACE, is_show, logging_in, querying, within};
 use crate::readers::redact::{Dialect, without_literals};
 use crate::readers::rows::text;
+use crate::source::Account;
 use crate::source::SourceSpec;
 
 /// Selects one administrative privilege of the account. A query can switch to any role of which the account is a

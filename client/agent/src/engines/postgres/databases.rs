@@ -9,13 +9,13 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::Error;
 
-use crate::source::Release;
 use super::gaps::Gap;
 use super::quoting::identifier;
 use super::session::{APPLICATION, OpenError, Server, Session};
 use super::{Postgres, queries, workload};
 use crate::readers::definitions::{self, Definitions};
 use crate::readers::rows::{Named, number, text, text_ref};
+use crate::source::Release;
 use crate::source::{Missing, Reading};
 
 /// Internal databases of managed services, which reject all customers.

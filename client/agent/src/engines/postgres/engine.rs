@@ -8,7 +8,6 @@ use unum_host::Program;
 use unum_proto::wire::Collector;
 use url::Url;
 
-use crate::source::Account;
 use super::grants::PRELOAD_NOTE;
 use super::quoting::connect_command;
 use super::{Postgres, collector, log, message_files, remedies};
@@ -21,6 +20,7 @@ use crate::readers::kill::Sessions;
 use crate::readers::logs::Logging;
 use crate::readers::redact::Dialect;
 use crate::readers::system_user::SystemUser;
+use crate::source::Account;
 use crate::source::grants::{Accounts, Script};
 use crate::source::{Kind, Reading, Source, SourceError, SourceSpec};
 

@@ -163,13 +163,9 @@ impl Redis {
 }
 
 fn certificates(tls: &Tls) -> Result<TlsCertificates, String> {
-    crate::readers::tls::reject_inline_pem(tls)?;
-    let read = |path: &std::path::PathBuf| std::fs::read(path).map_err(|e| format!("{}: {e}", path.display()));
-    let client_tls = match (&tls.cert, &tls.key) {
-        (Some(cert), Some(key)) => Some(ClientTlsConfig { client_cert: read(cert)?, client_key: read(key)? }),
-        _ => None,
-    };
-    Ok(TlsCertificates { client_tls, root_cert: tls.ca.as_ref().map(read).transpose()? })
+    let (root_cert, client) = crate::readers::tls::read_pem_files(tls)?;
+    let client_tls = client.map(|(client_cert, client_key)| ClientTlsConfig { client_cert, client_key });
+    Ok(TlsCertificates { client_tls, root_cert })
 }
 
 #[async_trait]

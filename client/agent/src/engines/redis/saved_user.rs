@@ -59,7 +59,7 @@ fn edit(path: &Path, user: &str, line: &str, is_config_file: bool) -> Result<boo
         return Err("the server's definition of the user is not one line".into());
     }
     let before = look(path, FILE_BYTES_MAX)?;
-    let text = std::str::from_utf8(&before.bytes).map_err(|error| error.to_string())?;
+    let text = unum_proto::text::decode(&before.bytes).map_err(|invalid| invalid.to_string())?;
     let (old, others): (Vec<&str>, Vec<&str>) = text.split_inclusive('\n').partition(|line| defines(line, user));
     // The server does not start with two definitions of a user, or with users in both kinds of file.
     let is_safe = |files: Files| files.definitions(user) == old.len() && !files.has_acl_file();

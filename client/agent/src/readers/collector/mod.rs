@@ -9,7 +9,6 @@ mod statements;
 
 use std::time::Duration;
 
-use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 use unum_proto::wire::Collector;
 use unum_sdk::DiagnosticCode;
@@ -17,7 +16,7 @@ use unum_sdk::DiagnosticCode;
 pub(crate) use self::answer::Answer;
 pub(crate) use self::statements::Queries;
 use super::redact::{self, Dialect};
-use crate::source::{Secret, SourceError, SourceSpec};
+use crate::source::{SourceError, SourceSpec};
 
 /// How much later than the agent's deadline the server's own limit expires. MySQL can end a query at that limit without
 /// an error, so it only covers an agent that stalls or dies.

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use unum_host::Program;
 use unum_proto::schemas::evidence::LOG;
 
-use crate::source::SourceSpec;
 use super::{Context, run_blocking};
 use crate::readers::logs::{Location, Log, LogFormat, LogReader, Saved};
+use crate::source::SourceSpec;
 use crate::source::{Missing, now_us};
 
 /// Allows for cached log settings, and for logs whose times are whole seconds.

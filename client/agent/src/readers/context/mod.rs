@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use serde::Deserialize;
 use unum_host::Program;
 use unum_proto::model::TableSnapshot;
 use unum_proto::schemas::evidence::{ERRORS, EVENTS, LOG, PLANS};
@@ -18,7 +17,6 @@ use super::identity::Servers;
 use super::logs::{LogFormat, Logging, Record};
 use super::redact::Catalog;
 use super::rows::{Named, text_ref};
-use crate::parsers::Columns;
 use crate::source::{Missing, Reading, SourceSpec, TableSelection};
 
 /// The time limit for reading a local server's configuration files or log.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use unum_proto::model::{DiagnosticCode, TableSnapshot, Value};
 use unum_proto::schemas::current::TABLE_DEFINITIONS;
-use unum_proto::schemas::definition::{MATERIALIZED_VIEW, differences};
+use unum_proto::schemas::definition::differences;
 
 use self::text::Definition;
 pub(crate) use self::text::{Lines, line};

@@ -12,8 +12,7 @@ use std::sync::Arc;
 
 use chrono::Local;
 use unum_proto::model::{TableSnapshot, Value};
-use unum_proto::schemas::current::SOURCES;
-use unum_proto::schemas::evidence::{ERRORS, EVENTS, LOG, PLANS, RESTRICTED};
+use unum_proto::schemas::evidence::{ERRORS, EVENTS, LOG, PLANS};
 
 use self::errors::Errors;
 use self::plans::Plans;

@@ -222,8 +222,7 @@ impl Addition<'_> {
                 false => format!("the user {} needs a password; set {PASSWORD_VARIABLE}", self.target.user),
             })
         })?;
-        let mut script =
-            self.grant((source, password.clone()), admin.as_ref()).await?;
+        let mut script = self.grant((source, password.clone()), admin.as_ref()).await?;
 
         let source = node.numbered(Some(program)).map_err(Error::Refused)?.remove(0);
         let (version, mut gaps) = match check::read_partly(&source).await {

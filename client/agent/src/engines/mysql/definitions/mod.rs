@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use mysql_async::Error;
 use mysql_async::prelude::Queryable;
-use unum_proto::stored_text::TRIGGERS_OMITTED;
 use unum_proto::model::TableSnapshot;
+use unum_proto::stored_text::TRIGGERS_OMITTED;
 use unum_sdk::DiagnosticCode;
 
 use super::catalog::Catalog;

@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use mysql_async::Conn;
-use unum_proto::stored_text::READ_ONLY_ACCOUNT;
 use unum_proto::model::{ConfigType, Value};
+use unum_proto::stored_text::READ_ONLY_ACCOUNT;
 use unum_sdk::DiagnosticCode;
 use unum_sdk::config::{ConfigEntry, SettingFacts};
 

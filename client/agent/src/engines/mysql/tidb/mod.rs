@@ -22,7 +22,6 @@ use mysql_async::{Conn, Error};
 use unum_host::Program;
 use unum_proto::schemas::current;
 
-use crate::source::Scope;
 use self::catalog::Catalog;
 use self::jobs::Jobs;
 use self::locks::Locks;
@@ -37,9 +36,10 @@ use self::summary::Summary;
 use self::views::Views;
 use super::session::{Session, error_text, is_refusal, rows};
 use crate::engines::unified_log;
-use crate::readers::context::{Context};
+use crate::readers::context::Context;
 use crate::readers::rows::{Named, text_ref};
 use crate::readers::status::{Counters, Names, started_at_us};
+use crate::source::Scope;
 use crate::source::{Missing, Reading, SourceSpec, URGENT};
 
 /// Start times are computed from uptimes, so they vary this much without a restart.

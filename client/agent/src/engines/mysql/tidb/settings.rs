@@ -6,9 +6,9 @@ use mysql_async::{Conn, Error};
 use unum_proto::model::config::SHARED_SETTING;
 use unum_sdk::config::ConfigEntry;
 
-use crate::source::Scope;
 use crate::engines::mysql::session::{Server, rows};
 use crate::readers::rows::{Named, text, text_ref};
+use crate::source::Scope;
 use crate::source::{Persistence, Updated};
 
 /// Selects the metadata of TiDB's system variables. Current values are omitted, because `VARIABLES_INFO` shows those of

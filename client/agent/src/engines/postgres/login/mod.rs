@@ -11,11 +11,11 @@ use tokio_postgres::Config;
 use tokio_postgres_rustls::MakeRustlsConnect;
 use unum_sdk::DiagnosticCode;
 
-use crate::source::Account;
 use self::hosts::Host;
 use super::session::{APPLICATION, OpenError, Session};
 use super::url::{self, Role, Url, variable};
 use crate::readers::tls;
+use crate::source::Account;
 use crate::source::{SourceError, SourceSpec};
 
 #[derive(Debug)]

@@ -30,7 +30,9 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
     let read = std::fs::File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut text));
     match read.map_err(|error| error.to_string())? as u64 > BYTES_MAX {
         true => Err(format!("it exceeds {BYTES_MAX} bytes")),
-        false => Ok(text),
+        false => {
+            unum_proto::text::decode(&text).map(|text| text.as_bytes().to_vec()).map_err(|invalid| invalid.to_string())
+        }
     }
 }
 

@@ -13,8 +13,8 @@ mod preload;
 mod reload_log;
 mod values;
 
-use unum_proto::stored_text::READ_ONLY_ACCOUNT;
 use unum_proto::model::ConfigType;
+use unum_proto::stored_text::READ_ONLY_ACCOUNT;
 use unum_sdk::DiagnosticCode;
 use unum_sdk::config::ConfigEntry;
 

@@ -1,4 +1,4 @@
-//! Input decoding: UTF-8 with or without a byte order mark, or UTF-16. ANSI colour sequences are stripped.
+//! The steps before a format's parser: line ends, ANSI color sequences, skipped lines and limits.
 
 use std::borrow::Cow;
 
@@ -12,23 +12,15 @@ use super::report::Report;
 /// The maximum length of an input line: sixteen times the row size limit.
 const LINE_BYTES_MAX: usize = 1024 * 1024;
 
-/// Decodes the input. Plain UTF-8 is not copied.
-pub(super) fn text<'a>(bytes: &'a [u8], converts_cr: bool, report: &mut Report) -> Result<Cow<'a, str>, Invalid> {
+/// Turns the input into text for a parser. Plain UTF-8 is not copied.
+pub(super) fn prepare<'a>(bytes: &'a [u8], converts_cr: bool, report: &mut Report) -> Result<Cow<'a, str>, Invalid> {
     if let Some((kind, command)) = unum_sdk::compression::detect(bytes) {
         // XLSX and ODS files are zip archives.
         let spreadsheet = if kind == "zip" { ", or export it as CSV if it is a spreadsheet" } else { "" };
         let remedy = format!("decompress it first with `{command}`{spreadsheet}");
         return Err(Invalid::new(format!("the input is {kind}-compressed"), remedy));
     }
-    let text = match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest)?,
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        // Without a BOM, detect UTF-16 by the zero byte of an ASCII character.
-        [first, 0, ..] if *first != 0 => utf16(bytes, u16::from_le_bytes)?,
-        [0, second, ..] if *second != 0 => utf16(bytes, u16::from_be_bytes)?,
-        _ => utf8(bytes)?,
-    };
+    let text = unum_proto::text::decode(bytes).map_err(|invalid| explain_binary(bytes).unwrap_or(invalid))?;
     // Classic Mac OS ends lines with CR, and Excel for Mac still offers that format. An editor may have added a last LF.
     let content = text.trim_end_matches(['\r', '\n']);
     let is_cr = !content.contains('\n') && (content.contains('\r') || text.ends_with('\r'));
@@ -79,29 +71,18 @@ pub(super) fn split_row_count(text: &str) -> (&str, Option<u64>) {
     }
 }
 
-fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, Invalid> {
-    let remedy = "convert the input, for example with iconv -f latin1 -t utf-8";
-    std::str::from_utf8(bytes).map(Cow::Borrowed).map_err(|e| {
-        if bytes.contains(&0) {
-            return match FileKind::of(bytes) {
-                Some(FileKind::Dump) | None => {
-                    Invalid::new("the input is binary, not UTF-8 text", "export its rows as CSV or JSON")
-                }
-                Some(kind) => kind.advice(),
-            };
-        }
-        let line = bytes[..e.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
-        Invalid::new(format!("line {line} is not UTF-8"), remedy)
-    })
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'_, str>, Invalid> {
-    let broken = || Invalid::new("the input starts like UTF-16 but is not valid UTF-16", "convert it to UTF-8");
-    if !bytes.len().is_multiple_of(2) {
-        return Err(broken());
+/// Explains input that is not text in any encoding. It has NUL bytes, but not beside its first character.
+fn explain_binary(bytes: &[u8]) -> Option<Invalid> {
+    let is_wide_text = bytes.iter().take(2).filter(|byte| **byte == 0).count() == 1 || bytes.starts_with(b"\xff\xfe");
+    if is_wide_text || !bytes.contains(&0) {
+        return None;
     }
-    let units = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
-    char::decode_utf16(units).collect::<Result<String, _>>().map(Cow::Owned).map_err(|_| broken())
+    Some(match FileKind::of(bytes) {
+        Some(FileKind::Dump) | None => {
+            Invalid::new("the input is binary, not UTF-8 text", "export its rows as CSV or JSON")
+        }
+        Some(kind) => kind.advice(),
+    })
 }
 
 /// Removes complete ANSI control sequences (ECMA-48, section 5.4), as in colored output. A truncated one is kept, so that
@@ -132,28 +113,20 @@ mod tests {
     use super::*;
 
     fn text(bytes: &[u8]) -> Result<Cow<'_, str>, Invalid> {
-        super::text(bytes, true, &mut Report::default())
+        prepare(bytes, true, &mut Report::default())
     }
 
     #[test]
-    fn utf8_and_utf16_decode_with_and_without_bom() {
-        let utf16 = |text: &str, mark: bool, unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
-            let mark = mark.then_some('\u{feff}');
-            mark.into_iter().chain(text.chars()).collect::<String>().encode_utf16().flat_map(unit).collect()
-        };
+    fn input_is_decoded_and_loses_its_colors() {
         for bytes in [
-            b"a,\xc3\xa4\n".to_vec(),
-            b"\xef\xbb\xbfa,\xc3\xa4\n".to_vec(),
-            utf16("a,ä\n", true, u16::to_le_bytes),
-            utf16("a,ä\n", true, u16::to_be_bytes),
-            utf16("a,ä\n", false, u16::to_le_bytes),
-            utf16("a,ä\n", false, u16::to_be_bytes),
-            b"\x1b[2J\x1b[Ha,\x1b[1;31m\xc3\xa4\x1b[0m\n".to_vec(),
+            &b"\xef\xbb\xbfa,\xc3\xa4\n"[..],
+            b"\xff\xfea\0,\0\xe4\0\n\0",
+            b"\x1b[2J\x1b[Ha,\x1b[1;31m\xc3\xa4\x1b[0m\n",
         ] {
-            assert_eq!(text(&bytes).unwrap(), "a,ä\n", "{bytes:?}");
+            assert_eq!(text(bytes).unwrap(), "a,ä\n", "{bytes:?}");
         }
         assert!(text(b"a\nb\xe4\n").unwrap_err().to_string().contains("line 2 is not UTF-8"));
-        assert!(text(b"\xff\xfea").is_err());
+        assert!(text(b"a\0,\0\xe4\0").unwrap_err().to_string().contains("UTF-16 without a byte order mark"));
     }
 
     #[test]
