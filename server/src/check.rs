@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::bootstrap::restore::{Inspected, inspect};
 
 /// Checks a data directory and describes it, one fact per line.
-pub async fn run(path: &Path, key_file: Option<&Path>) -> anyhow::Result<String> {
+pub(crate) async fn run(path: &Path, key_file: Option<&Path>) -> anyhow::Result<String> {
     anyhow::ensure!(
         path.is_dir(),
         "{} is not a directory; set --data-dir to a replica's data directory",

@@ -5,25 +5,25 @@
 //! 1. `unum_common`.
 //! 2. `unum_catalog` and `unum_storage`, which are independent of each other.
 //! 3. `unum_raft` and `unum_sql`, also independent of each other.
-//! 4. [`service`]: application logic.
-//! 5. [`frontend`]: network protocols.
-//! 6. Startup and commands: [`config`], [`bootstrap`], [`replica`], [`serve`], [`check`], [`demo`], `self_report`.
+//! 4. `service`: application logic.
+//! 5. `frontend`: network protocols.
+//! 6. Startup and commands: `config`, `bootstrap`, `replica`, `serve`, `check`, `demo`, `self_report`, `cli`.
 //!
 //! A layer never depends on a higher one. Cargo enforces this between crates, and `tests/structure` checks the imports
 //! of `service` and `frontend`.
 
-pub mod bootstrap;
-pub mod check;
-pub mod config;
-pub mod demo;
-pub mod frontend;
-pub mod replica;
+mod bootstrap;
+mod check;
+mod cli;
+mod config;
+mod demo;
+mod frontend;
+mod replica;
 mod self_report;
-pub mod serve;
-pub mod service;
-pub mod telemetry;
-#[doc(hidden)]
-pub mod test_alert;
+mod serve;
+mod service;
+mod telemetry;
+mod test_alert;
+pub mod test_support;
 
-#[doc(hidden)]
-pub use service::ingest::upload::{check_keys_label, keys_label_examples};
+pub use cli::commands::main;

@@ -31,10 +31,9 @@ const WORDS_MAX: usize = 8;
 /// Timeout for delivering the shutdown notification.
 const END_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The flags of `unumd serve` that [`Flags`] lacks.
-#[derive(Debug, Clone, Default)]
-#[non_exhaustive]
-pub struct ServeFlags {
+/// The flags of `unumd serve` that tell where the replica's ID and settings come from.
+#[derive(Debug)]
+pub(crate) struct Startup {
     /// Set with `--id auto`.
     pub auto_id: Option<AutoFlags>,
     /// `--config`
@@ -43,34 +42,13 @@ pub struct ServeFlags {
     pub watch_config: bool,
 }
 
-/// Runs the replica until it is signalled to stop or fails.
+/// Runs the replica until it is signalled to stop or fails. With `--id auto`, `flags.id` is ignored.
 ///
 /// # Errors
-/// If startup fails or the replica has a fatal error.
-pub async fn run(flags: Flags, config: Option<PathBuf>, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
-    run_with(flags, ServeFlags { config, ..ServeFlags::default() }, telemetry, program).await
-}
-
-/// Like [`run`], for `--id auto`. `flags.id` is ignored.
-///
-/// # Errors
-/// Those of [`run`], and [`Retired`](crate::bootstrap::auto_id::Retired) if a restart will obtain a new ID.
-pub async fn run_with_auto_id(
-    flags: Flags,
-    auto: AutoFlags,
-    config: Option<PathBuf>,
-    telemetry: Telemetry,
-    program: &Program,
-) -> anyhow::Result<()> {
-    run_with(flags, ServeFlags { auto_id: Some(auto), config, watch_config: false }, telemetry, program).await
-}
-
-/// Like [`run`] or [`run_with_auto_id`], with all flags.
-///
-/// # Errors
-/// Those of [`run_with_auto_id`].
-pub async fn run_with(flags: Flags, more: ServeFlags, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
-    let ServeFlags { auto_id, config, watch_config } = more;
+/// If startup fails or the replica has a fatal error, or [`Retired`](crate::bootstrap::auto_id::Retired) if a restart
+/// will obtain a new ID.
+pub(crate) async fn run(flags: Flags, startup: Startup, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
+    let Startup { auto_id, config, watch_config } = startup;
     let Some(auto) = auto_id else {
         crate::bootstrap::restore::reject_format_1(&flags)?;
         return serve(flags, None, config, watch_config, telemetry, program).await;

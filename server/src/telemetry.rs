@@ -17,7 +17,7 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Shared handles to the process's metrics and log.
 #[derive(Debug, Clone)]
-pub struct Telemetry {
+pub(crate) struct Telemetry {
     /// Renders the metrics in the Prometheus text format.
     pub metrics: PrometheusHandle,
     /// The log writer.
@@ -27,7 +27,7 @@ pub struct Telemetry {
 /// The output format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// Human-readable text.
     #[default]
     Text,
@@ -36,7 +36,7 @@ pub enum LogFormat {
 }
 
 /// Sends the process's logs to `log`. `filter` uses the syntax of `RUST_LOG`: `unum=debug,openraft=warn`.
-pub fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), String> {
+pub(crate) fn init_logs(filter: &str, format: LogFormat, log: LogLines) -> Result<(), String> {
     let warning = unum_host::log_filter::warning(filter);
     let filter = EnvFilter::try_new(filter).map_err(|e| {
         format!("the log filter {filter:?} is not valid: {e}; use a level such as info, and 2>FILE for a log file")
@@ -143,7 +143,7 @@ const METRICS: &[(&str, &str)] = &[
 ];
 
 /// Installs the global metrics recorder, and returns the handle that renders Prometheus text. Call it only once.
-pub fn init_metrics() -> Result<PrometheusHandle, String> {
+pub(crate) fn init_metrics() -> Result<PrometheusHandle, String> {
     let metrics = recorder()?;
     for (name, what) in METRICS {
         // The exporter looks up help texts by name, so this also works for counters and histograms.
@@ -161,7 +161,7 @@ fn recorder() -> Result<PrometheusHandle, String> {
 }
 
 /// Periodically drains samples into histogram buckets. Otherwise they would accumulate until the next scrape.
-pub async fn keep_up(metrics: PrometheusHandle) {
+pub(crate) async fn keep_up(metrics: PrometheusHandle) {
     loop {
         ticker::next(UPKEEP_INTERVAL).await;
         metrics.run_upkeep();

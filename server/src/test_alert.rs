@@ -13,7 +13,7 @@ use crate::service::alerts;
 ///
 /// # Errors
 /// If the file has no destination, or one does not accept the alert.
-pub async fn run(config: &Path) -> anyhow::Result<()> {
+pub(crate) async fn run(config: &Path) -> anyhow::Result<()> {
     let settings = File::read(config)?.alert_settings();
     let outcomes = alerts::send_test(&settings).await;
     if outcomes.is_empty() {

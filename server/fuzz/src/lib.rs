@@ -57,7 +57,11 @@ pub const TARGETS: [Target; 22] = [
     Target { name: "database_url", run: unum_agent::setup::check_url, seeds: unum_agent::setup::url_examples },
     Target { name: "password_file", run: unum_agent::check_password_file, seeds: unum_agent::password_file_examples },
     Target { name: "heap_profile", run: unum_agent::check_heap_profile, seeds: unum_agent::heap_profile_examples },
-    Target { name: "push_keys", run: unum_server::check_keys_label, seeds: unum_server::keys_label_examples },
+    Target {
+        name: "push_keys",
+        run: unum_server::test_support::check_keys_label,
+        seeds: unum_server::test_support::keys_label_examples,
+    },
     Target { name: "answer", run: answer::run, seeds: answer::seeds },
     Target { name: "mysql_packets", run: mysql::packets, seeds: mysql::packet_seeds },
     Target { name: "mysql_parameters", run: mysql::parameters, seeds: mysql::parameter_seeds },

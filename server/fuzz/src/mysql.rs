@@ -50,7 +50,7 @@ fn framed(packet: &[u8], number: u8) -> Vec<u8> {
 
 /// Sends the handshake and commands, then reads until the server closes the connection.
 async fn exchange(served: &Served, hello: &[u8], commands: impl Iterator<Item = Vec<u8>>) -> io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect(served.mysql).await?;
+    let mut stream = TcpStream::connect(served.replica.mysql).await?;
     stream.write_all(&framed(hello, 1)).await?;
     let is_compressed = hello.first_chunk().is_some_and(|can| u32::from_le_bytes(*can) & COMPRESS != 0);
     for command in commands.chain([QUIT.to_vec()]) {

@@ -2,10 +2,10 @@
 //!
 //! The protocol by which the initial members create a cluster is in `service::cluster::init`.
 
-pub mod auto_id;
+pub(crate) mod auto_id;
 pub(crate) mod join;
 mod ownership;
-pub mod restore;
+pub(crate) mod restore;
 mod restore_history;
 mod restore_target;
 
@@ -30,7 +30,7 @@ use crate::service::cluster::init::InitialMember;
 use crate::telemetry::Telemetry;
 
 /// The listeners and hooks that a replica uses while waiting for bootstrap.
-pub struct Waiting<'a> {
+pub(crate) struct Waiting<'a> {
     /// The client gRPC listener.
     pub clients: &'a Listener,
     /// The peer listener.
@@ -50,7 +50,7 @@ pub struct Waiting<'a> {
 ///
 /// # Errors
 /// If the directory belongs to another replica, or no cluster can be joined.
-pub async fn admit(
+pub(crate) async fn admit(
     options: &Options,
     data_dir: &mut DataDir,
     waiting: Waiting<'_>,

@@ -38,7 +38,7 @@ const NEEDS_CERTIFICATES: &str =
 
 /// The first replica of a new group. Others join it.
 #[derive(Debug, Clone)]
-pub struct NewReplica {
+pub(crate) struct NewReplica {
     /// The replica's ID in the new cluster.
     pub id: ReplicaId,
     /// The data directory, which must be empty or absent.
@@ -55,7 +55,7 @@ pub struct NewReplica {
 ///
 /// # Errors
 /// If the backup is incomplete or the directory is not empty.
-pub async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String> {
+pub(crate) async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String> {
     replica.addr()?;
     let (path, scratch) = (file.to_owned(), std::env::temp_dir());
     let read = move || -> io::Result<(State, bool, Reader<BufReader<File>>)> {
@@ -195,7 +195,7 @@ fn peer_address(address: &str) -> String {
 ///
 /// # Errors
 /// When none can be read.
-pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow::Result<Survey> {
+pub(crate) async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow::Result<Survey> {
     let (mut found, mut summary, mut was_secured) = (Vec::new(), String::new(), false);
     for path in directories {
         match inspect(path, key_file).await {
@@ -226,7 +226,7 @@ pub async fn survey(directories: &[PathBuf], key_file: Option<&Path>) -> anyhow:
 
 /// The result of inspecting data directories for recovery.
 #[derive(Debug)]
-pub struct Survey {
+pub(crate) struct Survey {
     /// A human-readable summary of each directory.
     pub told: String,
     /// The state of the best directory, with its whole log applied. It contains every acknowledged write found in any
@@ -241,7 +241,7 @@ impl Survey {
     ///
     /// # Errors
     /// If the sources belong to different clusters, or the target directory is not empty.
-    pub async fn found(self, replica: &NewReplica) -> anyhow::Result<String> {
+    pub(crate) async fn found(self, replica: &NewReplica) -> anyhow::Result<String> {
         let addr = replica.addr()?;
         let best = self.best.context("cannot create a new cluster: the directories belong to different clusters")?;
         if best.format_1_addresses.as_ref().is_some_and(|addresses| addresses.contains(&addr)) {

@@ -8,11 +8,11 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 
+use crate::config::File;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory, FromArgMatches};
 use unum_host::usage;
-use unum_server::config::File;
 
 use super::{AUTO, Cli};
 

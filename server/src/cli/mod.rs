@@ -1,17 +1,19 @@
-//! The command line of `unumd`. This module belongs to the binary, not to the library.
+//! The command line of `unumd`.
 
+mod allocator;
+pub(crate) mod commands;
 mod layers;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
+use crate::config::Served;
+use crate::demo;
+use crate::telemetry::LogFormat;
 use clap::{Args, Parser, Subcommand};
 use ipnet::IpNet;
 use unum_proto::model::ReplicaId;
 use unum_repl::Format;
-use unum_server::config::Served;
-use unum_server::demo;
-use unum_server::telemetry::LogFormat;
 
 pub(super) use self::layers::parse;
 

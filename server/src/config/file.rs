@@ -46,7 +46,7 @@ macro_rules! settings {
         /// The file that `--config` names. Every key is optional.
         #[derive(Debug, Clone, Default, Serialize, Deserialize)]
         #[serde(deny_unknown_fields, default)]
-        pub struct File {
+        pub(crate) struct File {
             $(pub(super) $section: $type,)*
             /// Defaults for the flags of `unumd serve`. The argument parser reads this section.
             #[serde(skip_serializing)]
@@ -164,11 +164,11 @@ impl File {
     }
 
     /// Reads and parses the file, without validating its values.
-    pub fn read(path: &Path) -> Result<Self, Invalid> {
+    pub(crate) fn read(path: &Path) -> Result<Self, Invalid> {
         let invalid =
             |cause: String, remedy: &str| Invalid::new(format!("the config file {} {cause}", path.display()), remedy);
-        let text = std::fs::read_to_string(path).map_err(|e| {
-            let remedy = io_error::path_remedy(path, &e).unwrap_or("set --config to a TOML file in UTF-8");
+        let text = unum_proto::text::read_file(path).map_err(|e| {
+            let remedy = io_error::path_remedy(path, &e).unwrap_or("set --config to a TOML file");
             invalid(format!("cannot be read: {e}"), remedy)
         })?;
         toml::from_str(&text).map_err(|e| {
@@ -178,7 +178,7 @@ impl File {
     }
 
     /// Checks that the values are in range and consistent with each other.
-    pub fn check(&self) -> Result<(), Invalid> {
+    pub(crate) fn check(&self) -> Result<(), Invalid> {
         let RaftSection { heartbeat_interval_ms, election_timeout_min_ms, election_timeout_max_ms, .. } = self.raft;
         let ordered = 0 < heartbeat_interval_ms
             && heartbeat_interval_ms < election_timeout_min_ms

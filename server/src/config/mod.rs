@@ -6,12 +6,11 @@
 mod edits;
 mod file;
 mod options;
-pub mod settings;
+pub(crate) mod settings;
 mod tunables;
 mod warnings;
 
 pub(crate) use edits::edits;
-pub use file::File;
-pub use options::{Enrolment, Entry, Flags, Options, Served, build, enrolment};
+pub(crate) use file::File;
+pub(crate) use options::{Enrolment, Entry, Flags, Options, Served, build, enrolment};
 pub(crate) use options::{PEER_PORT, join_endpoints, parse_members};
-pub use tunables::Tunables;

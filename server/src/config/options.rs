@@ -17,7 +17,7 @@ use super::tunables::Tunables;
 
 /// The validated startup options of a replica.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub(crate) struct Options {
     /// The replica's id, unique in its cluster.
     pub id: ReplicaId,
     /// The directory for the replica's persistent state.
@@ -54,7 +54,7 @@ pub struct Options {
 
 /// How a replica with a new data directory becomes a cluster member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Entry {
+pub(crate) enum Entry {
     /// It is an initial voter, and waits until one of the initial voters bootstraps the cluster.
     Founder {
         /// The initial voters and their addresses.
@@ -81,7 +81,7 @@ pub enum Entry {
 impl Options {
     /// If `address` uses this replica's client port, returns it with the peer port instead. An address that equals
     /// `--advertise` is not corrected, because ports may be mapped.
-    pub fn corrected_peer_address(&self, address: &str) -> Option<String> {
+    pub(crate) fn corrected_peer_address(&self, address: &str) -> Option<String> {
         let (host, port) = address.rsplit_once(':')?;
         let (client_port, peer_port) = (self.listen.port(), self.peer_listen.port());
         let is_advertised = self.consensus.advertise.as_ref().is_some_and(|own| own.to_string() == address);
@@ -90,14 +90,14 @@ impl Options {
     }
 
     /// The node key under which the replica publishes its own tables.
-    pub fn own_node(&self) -> NodeKey {
+    pub(crate) fn own_node(&self) -> NodeKey {
         NodeKey::of_replica(self.id)
     }
 }
 
 /// The address of an optional listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Served {
+pub(crate) enum Served {
     /// Listen on this address.
     At(SocketAddr),
     /// The listener is disabled.
@@ -120,7 +120,7 @@ impl std::str::FromStr for Served {
 
 /// The flags of `unumd serve` that configure the replica.
 #[derive(Debug, Clone)]
-pub struct Flags {
+pub(crate) struct Flags {
     /// `--id`
     pub id: ReplicaId,
     /// `--data-dir`
@@ -159,7 +159,7 @@ pub struct Flags {
 
 impl Flags {
     /// Sets the required flags, and leaves all others at their defaults.
-    pub fn new(id: ReplicaId, data_dir: PathBuf, listen: SocketAddr, http_listen: SocketAddr) -> Self {
+    pub(crate) fn new(id: ReplicaId, data_dir: PathBuf, listen: SocketAddr, http_listen: SocketAddr) -> Self {
         Self {
             id,
             data_dir,
@@ -184,13 +184,11 @@ impl Flags {
 
 /// The parameters with which a new replica obtains its certificates.
 #[derive(Debug)]
-pub struct Enrolment {
+pub(crate) struct Enrolment {
     /// The replica to enroll.
     pub replica: ReplicaId,
     /// The token that authorizes the request.
     pub token: EnrolmentToken,
-    /// The address of a member of the cluster to join.
-    pub endpoint: Address,
     /// The directory in which to store the certificates.
     pub dir: PathBuf,
     /// The host names by which peers reach the replica.
@@ -198,10 +196,10 @@ pub struct Enrolment {
 }
 
 /// The enrollment that `--token` requests, if any. Enroll before building the options, which load the certificates.
-pub fn enrolment(flags: &Flags) -> Result<Option<Enrolment>, Invalid> {
+pub(crate) fn enrolment(flags: &Flags) -> Result<Option<Enrolment>, Invalid> {
     let Some(token) = &flags.token else { return Ok(None) };
-    let (endpoint, advertise) = match entry(flags)? {
-        Entry::Joiner { endpoint, advertise } => (endpoint, advertise),
+    let advertise = match entry(flags)? {
+        Entry::Joiner { advertise, .. } => advertise,
         // The replica already used the token when it joined.
         Entry::Returns => return Ok(None),
         Entry::Founder { .. } | Entry::Founds { .. } => {
@@ -214,11 +212,11 @@ pub fn enrolment(flags: &Flags) -> Result<Option<Enrolment>, Invalid> {
         .clone()
         .ok_or_else(|| Invalid::new("--token requires a directory for the issued certificates", "pass --certs DIR"))?;
     let hosts = vec![advertise.host()];
-    Ok(Some(Enrolment { replica: flags.id, token: token.clone(), endpoint, dir, hosts }))
+    Ok(Some(Enrolment { replica: flags.id, token: token.clone(), dir, hosts }))
 }
 
 /// Combines the flags and the configuration file into validated options.
-pub fn build(flags: Flags, file: File) -> Result<Options, Invalid> {
+pub(crate) fn build(flags: Flags, file: File) -> Result<Options, Invalid> {
     let (entry, advertise, peer_listen) = (entry(&flags)?, advertise(&flags)?, peer_listen(&flags)?);
     let mysql_listen = mysql_listen(&flags)?;
     let certificates = certificates(&flags, peer_listen, mysql_listen)?;

@@ -59,7 +59,7 @@ fn replaced(file: &File, key: &str, value: &str) -> Result<File, Invalid> {
 ///
 /// # Errors
 /// If a setting is unknown, out of range or in conflict with another.
-pub fn would_take(published: &BTreeMap<&str, &str>, wanted: &[(&str, &str)]) -> Result<(), Invalid> {
+pub(crate) fn would_take(published: &BTreeMap<&str, &str>, wanted: &[(&str, &str)]) -> Result<(), Invalid> {
     // Skip settings that this version does not know. The target replica validates them.
     let known = |file: File, (key, value): (&&str, &&str)| replaced(&file, key, value).unwrap_or(file);
     let file = published.iter().fold(File::default(), known);
@@ -71,7 +71,10 @@ pub fn would_take(published: &BTreeMap<&str, &str>, wanted: &[(&str, &str)]) -> 
 ///
 /// # Errors
 /// If two replicas conflict. The message identifies them.
-pub fn go_together(replicas: &BTreeMap<&NodeKey, BTreeMap<&str, &str>>, changed: &[&str]) -> Result<(), Invalid> {
+pub(crate) fn go_together(
+    replicas: &BTreeMap<&NodeKey, BTreeMap<&str, &str>>,
+    changed: &[&str],
+) -> Result<(), Invalid> {
     // An existing conflict must not block changes to unrelated settings.
     if !changed.iter().any(|key| [HEARTBEAT, ELECTION_TIMEOUT_MIN].contains(key)) {
         return Ok(());
@@ -95,7 +98,7 @@ pub fn go_together(replicas: &BTreeMap<&NodeKey, BTreeMap<&str, &str>>, changed:
 }
 
 /// Returns the options with one setting changed. A dynamic setting takes effect immediately.
-pub fn apply_setting(options: &Options, key: &str, value: &str) -> Result<Options, Invalid> {
+pub(crate) fn apply_setting(options: &Options, key: &str, value: &str) -> Result<Options, Invalid> {
     Ok(applied(options, with(&options.file, key, value)?))
 }
 
@@ -116,7 +119,7 @@ fn values(file: &File) -> Vec<(String, String)> {
 }
 
 /// Applies all SET CONFIG overrides at startup.
-pub fn apply_settings(options: &Options, wanted: &[(String, String)]) -> Options {
+pub(crate) fn apply_settings(options: &Options, wanted: &[(String, String)]) -> Options {
     applied(options, with_wanted(&options.file, wanted))
 }
 
@@ -137,7 +140,7 @@ fn with_wanted(file: &File, wanted: &[(String, String)]) -> File {
 
 /// The settings of a running replica. Clones share them.
 #[derive(Debug, Clone)]
-pub struct Settings(Arc<Mutex<Running>>);
+pub(crate) struct Settings(Arc<Mutex<Running>>);
 
 /// The current options, and the settings that will apply after a restart.
 #[derive(Debug)]
@@ -150,13 +153,13 @@ struct Running {
 
 impl Settings {
     /// Starts from the options with which the replica was launched.
-    pub fn new(options: Options) -> Self {
+    pub(crate) fn new(options: Options) -> Self {
         let next = options.file.clone();
         Self(Arc::new(Mutex::new(Running { options, next, reload_problem: None })))
     }
 
     /// Changes one setting, either immediately or for the next restart.
-    pub fn set(&self, key: &str, value: &str) -> ConfigOutcome {
+    pub(crate) fn set(&self, key: &str, value: &str) -> ConfigOutcome {
         let mut running = self.0.lock();
         let Running { options, next, .. } = &mut *running;
         let rejected = |invalid: Invalid| ConfigOutcome::Rejected(invalid.to_string());
@@ -188,7 +191,7 @@ impl Settings {
     ///
     /// # Errors
     /// If the settings conflict. Nothing is changed in that case.
-    pub fn reload(&self, file: &File, wanted: &[(String, String)]) -> Result<Vec<&'static str>, Invalid> {
+    pub(crate) fn reload(&self, file: &File, wanted: &[(String, String)]) -> Result<Vec<&'static str>, Invalid> {
         file.check()?;
         let mut running = self.0.lock();
         let next = if running.options.is_safe { file.clone() } else { with_wanted(file, wanted) };
@@ -227,7 +230,7 @@ impl Settings {
     }
 
     /// The current settings, as entries of the replica's `config` table.
-    pub fn entries(&self) -> Vec<ConfigEntry> {
+    pub(crate) fn entries(&self) -> Vec<ConfigEntry> {
         let running = self.0.lock();
         let defaults = values(&File::default());
         let entry = |(key, value): (String, String)| {

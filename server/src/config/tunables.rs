@@ -12,7 +12,7 @@ use crate::service::query_registry;
 
 /// The settings that can change without a restart.
 #[derive(Debug, Clone)]
-pub struct Tunables {
+pub(crate) struct Tunables {
     /// Pushes are refused when the disk has fewer bytes free.
     pub disk_reserve_bytes: Tunable<u64>,
     /// The store is compacted when it exceeds twice its live data by this amount.

@@ -38,8 +38,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Simulated nodes, and what happens to them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-#[non_exhaustive]
-pub enum Scenario {
+pub(crate) enum Scenario {
     /// Twelve databases with a bad setting, a slow statement, a blocking chain and an outage
     Incident,
     /// Five programs push while the leader crashes and restarts, and every read is checked
@@ -47,13 +46,10 @@ pub enum Scenario {
 }
 
 /// Starts the cluster, runs `statements` or the prompt, and stops it.
-pub async fn run(statements: &[String], format: Format, telemetry: Telemetry, program: &Program) -> anyhow::Result<()> {
-    run_scenario(None, statements, format, telemetry, program).await
-}
-
-/// Like [`run`], with a scenario. `statements` then run after its last step. Without statements and a terminal, the
-/// cluster runs until a signal arrives.
-pub async fn run_scenario(
+///
+/// With a scenario, `statements` run after its last step. Without statements and a terminal, the cluster then runs
+/// until a signal arrives.
+pub(crate) async fn run(
     scenario: Option<Scenario>,
     statements: &[String],
     format: Format,
@@ -128,7 +124,7 @@ async fn use_cluster(
         play_forever(incident.as_ref(), print_status).await;
     } else {
         // Reading can block indefinitely, and the replicas must run meanwhile.
-        let read = tokio::task::spawn_blocking(|| std::io::read_to_string(std::io::stdin())).await?;
+        let read = tokio::task::spawn_blocking(|| unum_proto::text::read(std::io::stdin())).await?;
         let text = read.context("standard input cannot be read")?;
         unum_repl::run_script(client, &text, script, &mut out).await?;
     }

@@ -43,7 +43,7 @@ pub(crate) fn check_distinct(flags: &[(&str, SocketAddr)]) -> std::io::Result<()
 
 /// A bound socket.
 #[derive(Debug)]
-pub struct Listener {
+pub(crate) struct Listener {
     socket: TcpListener,
     addr: SocketAddr,
     /// Enables mutual TLS if set.
@@ -56,7 +56,7 @@ impl Listener {
     ///
     /// # Errors
     /// If the address cannot be bound. The message gives the remedy.
-    pub fn bind(flag: &str, addr: SocketAddr) -> anyhow::Result<Self> {
+    pub(crate) fn bind(flag: &str, addr: SocketAddr) -> anyhow::Result<Self> {
         let socket = listen(addr).map_err(|error| {
             let remedy = match error.kind() {
                 ErrorKind::AddrInUse => format!("stop the process that is using it, or choose another {flag}"),
@@ -74,7 +74,7 @@ impl Listener {
 
     /// Enables mutual TLS if certificates are given.
     #[must_use]
-    pub fn secured(self, certificates: Option<Certificates>) -> Self {
+    pub(crate) fn secured(self, certificates: Option<Certificates>) -> Self {
         Self { certificates, ..self }
     }
 
@@ -82,7 +82,7 @@ impl Listener {
     ///
     /// # Errors
     /// If the process has run out of file descriptors.
-    pub fn again(&self) -> std::io::Result<Self> {
+    pub(crate) fn again(&self) -> std::io::Result<Self> {
         let socket = std::net::TcpListener::from(self.socket.as_fd().try_clone_to_owned()?);
         Ok(Self {
             socket: TcpListener::from_std(socket)?,
@@ -100,7 +100,7 @@ impl Listener {
     }
 
     /// The bound local address.
-    pub fn addr(&self) -> SocketAddr {
+    pub(crate) fn addr(&self) -> SocketAddr {
         self.addr
     }
 

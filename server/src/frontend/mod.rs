@@ -14,17 +14,17 @@
 
 mod cells;
 mod connection_limits;
-pub mod connections;
+pub(crate) mod connections;
 mod credentials;
 mod flight;
-pub mod grpc;
-pub mod http;
-pub mod listener;
-pub mod mysql;
+pub(crate) mod grpc;
+pub(crate) mod http;
+pub(crate) mod listener;
+pub(crate) mod mysql;
 mod overload;
 pub(crate) mod publishing;
 mod reply_buffers;
-pub mod revocations;
-pub mod tls;
+pub(crate) mod revocations;
+pub(crate) mod tls;
 mod utc;
 mod wrong_protocol;

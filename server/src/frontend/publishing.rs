@@ -81,7 +81,7 @@ impl Publishing {
     ) -> Result<wire::ReleaseReply, ProposeError> {
         let (node, epoch) = (node_key(request.node)?, request.epoch);
         if request.remove {
-let removed = self.publishers.remove_as(who, &node, epoch).await?;
+            let removed = self.publishers.remove_as(who, &node, epoch).await?;
             return Ok(wire::ReleaseReply { released: removed, removed });
         }
         Ok(wire::ReleaseReply { released: self.publishers.release_as(who, node, epoch).await?, removed: false })

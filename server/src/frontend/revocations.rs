@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tracks the certificates of open connections to enforce revocation. Clones share the list.
 #[derive(Debug, Clone, Default)]
-pub struct Revocations {
+pub(crate) struct Revocations {
     /// `None` before bootstrap, when nothing can be revoked. Each connection and request has a clone of this.
     state: Option<StateReader>,
     shown: Arc<Mutex<Vec<TrackedCertificate>>>,
@@ -32,7 +32,7 @@ struct TrackedCertificate {
 
 impl Revocations {
     /// Enforces the revocations in the cluster's catalog.
-    pub fn of(group: Group) -> Self {
+    pub(crate) fn of(group: Group) -> Self {
         Self { state: Some(group.state_reader()), shown: Arc::default() }
     }
 
@@ -57,7 +57,7 @@ impl Revocations {
     }
 
     /// Ends connections whose certificates are revoked, for as long as it is polled.
-    pub async fn run(self) {
+    pub(crate) async fn run(self) {
         let Some(reader) = &self.state else { return };
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -37,7 +37,7 @@ pub(super) type Stream = Either<Connection, Box<TlsStream<Connection>>>;
 
 /// A connection that performs its TLS handshake, if any, on first use.
 #[derive(Debug)]
-pub struct Secured {
+pub(crate) struct Secured {
     state: State,
     caller: Caller,
 }
@@ -72,11 +72,11 @@ impl std::fmt::Debug for State {
 
 /// The issue time of the caller's certificate, in microseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
-pub struct IssuedAt(pub i64);
+pub(crate) struct IssuedAt(pub i64);
 
 /// Who is at the other end of a connection.
 #[derive(Debug, Clone)]
-pub struct Caller {
+pub(crate) struct Caller {
     at: TcpConnectInfo,
     /// Set before the first request, unless the client authenticates by password.
     principal: Arc<OnceLock<Principal>>,
@@ -89,7 +89,7 @@ pub struct Caller {
 
 impl Caller {
     /// Attaches the caller's address and principal to a request. A request without a principal is unauthenticated.
-    pub fn attach_caller<B>(mut request: Request<B>) -> Request<B> {
+    pub(crate) fn attach_caller<B>(mut request: Request<B>) -> Request<B> {
         let extensions = request.extensions_mut();
         if let Some(Self { at, principal, issued_at, .. }) = extensions.remove::<Self>() {
             extensions.insert(at);
@@ -106,7 +106,7 @@ impl Caller {
 
 impl Secured {
     /// Wraps a connection that is restricted to `callers`.
-    pub fn new(
+    pub(crate) fn new(
         connection: Connection,
         certificates: Option<&Certificates>,
         callers: Callers,

@@ -17,7 +17,7 @@ use crate::telemetry::Telemetry;
 
 /// The sockets of a replica, bound before anything else so that an address in use stops the start early.
 #[derive(Debug)]
-pub struct Listeners {
+pub(crate) struct Listeners {
     pub(super) clients: Listener,
     pub(super) peers: Listener,
     pub(super) mysql: Option<Listener>,
@@ -27,7 +27,7 @@ pub struct Listeners {
 impl Listeners {
     /// Enables mutual TLS if certificates are given.
     #[must_use]
-    pub fn secured(self, certificates: &Option<Certificates>) -> Self {
+    pub(crate) fn secured(self, certificates: &Option<Certificates>) -> Self {
         let secured = |listener: Listener| listener.secured(certificates.clone());
         Self {
             clients: secured(self.clients),
@@ -38,7 +38,7 @@ impl Listeners {
     }
 
     /// Binds all listen addresses. Port 0 selects a free port.
-    pub async fn bind(
+    pub(crate) async fn bind(
         clients: SocketAddr,
         peers: SocketAddr,
         mysql: Option<SocketAddr>,
@@ -58,18 +58,8 @@ impl Listeners {
         })
     }
 
-    /// Where clients will be served.
-    pub fn client_addr(&self) -> SocketAddr {
-        self.clients.addr()
-    }
-
-    /// The address of the HTTP API and the console.
-    pub fn http_addr(&self) -> SocketAddr {
-        self.http.addr()
-    }
-
     /// Where the other replicas will be served.
-    pub fn peer_addr(&self) -> SocketAddr {
+    pub(crate) fn peer_addr(&self) -> SocketAddr {
         self.peers.addr()
     }
 
@@ -159,7 +149,7 @@ impl Context<'_> {
         let trusted = Trusted::new(certificates.is_some(), &self.options.metrics_from);
         let (revocations, stop) = (revocations.clone(), self.tasks.stopping());
         self.tasks.spawn_graceful("HTTP", async move {
-            http::serve_with_publishers(listener, (probes, api), Some(publishers), trusted, revocations, stop).await;
+            http::serve(listener, (probes, api), publishers, trusted, revocations, stop).await;
         });
     }
 }

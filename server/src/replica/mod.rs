@@ -19,7 +19,7 @@ use unum_sdk::Invalid;
 use unum_storage::{Batch, DataDir, Tree};
 
 pub(crate) use self::listeners::Addresses;
-pub use self::listeners::Listeners;
+pub(crate) use self::listeners::Listeners;
 use crate::config::settings::Settings;
 use crate::config::{File, Options};
 use crate::service::alerts;
@@ -35,7 +35,7 @@ const RESPONDS_WITHIN: Duration = Duration::from_secs(5);
 
 /// A running replica.
 #[derive(Debug)]
-pub struct Replica {
+pub(crate) struct Replica {
     group: Group,
     floor: Floor,
     settings: Settings,
@@ -62,7 +62,7 @@ impl Drop for QueryThreads {
 impl Replica {
     /// Starts a replica and returns once it is serving, possibly before it knows a leader. If the cluster is not yet
     /// bootstrapped, calls `waits` and waits for it.
-    pub async fn start(
+    pub(crate) async fn start(
         options: Options,
         listeners: Listeners,
         telemetry: Telemetry,
@@ -89,7 +89,7 @@ impl Replica {
     }
 
     /// Waits for a fatal error. The process must then exit, since a partly working replica is worse than none.
-    pub async fn failed(&self) -> anyhow::Error {
+    pub(crate) async fn failed(&self) -> anyhow::Error {
         tokio::select! {
             biased;
             // Prefer Raft's error: other tasks may have died as a consequence.
@@ -103,7 +103,7 @@ impl Replica {
     ///
     /// # Errors
     /// If the certificates are invalid or the settings conflict. The settings then stay unchanged.
-    pub fn reload(&self, file: File) -> Result<Vec<&'static str>, Invalid> {
+    pub(crate) fn reload(&self, file: File) -> Result<Vec<&'static str>, Invalid> {
         self.certificates.iter().try_for_each(Certificates::read_again)?;
         if let Some(defect) = self.certificates.as_ref().and_then(Certificates::defect) {
             tracing::warn!("{defect}");
@@ -123,7 +123,7 @@ impl Replica {
     }
 
     /// A one-line description of the replica's Raft role.
-    pub fn role(&self) -> String {
+    pub(crate) fn role(&self) -> String {
         let (members, own) = (self.group.members(), self.group.replica());
         match members.leader {
             Some(leader) if leader == own => format!("replica {own} leads {} replicas", members.members.len()),
@@ -133,7 +133,7 @@ impl Replica {
     }
 
     /// A human-readable status of the replica, each member and the stored data.
-    pub fn described(&self) -> String {
+    pub(crate) fn described(&self) -> String {
         let (members, state) = (self.group.members(), self.group.state_reader().newest());
         let count = |count: Option<u64>| count.map_or("not known".to_owned(), |count| count.to_string());
         let member = |member: &Member| {
@@ -166,7 +166,7 @@ impl Replica {
     }
 
     /// Liveness check: Raft responds and the store accepts a write.
-    pub async fn responds(&self) -> bool {
+    pub(crate) async fn responds(&self) -> bool {
         let written = self.data_dir.store.write(Tree::Meta, Batch::default());
         let written = tokio::time::timeout(RESPONDS_WITHIN, written);
         let (answers, written) = tokio::join!(self.group.responds_within(RESPONDS_WITHIN), written);
@@ -174,7 +174,7 @@ impl Replica {
     }
 
     /// Shuts down gracefully: transfers leadership, stops serving, stops Raft, then flushes the store.
-    pub async fn stop(self) -> anyhow::Result<()> {
+    pub(crate) async fn stop(self) -> anyhow::Result<()> {
         self.hand_over().await;
         self.stop_without_transfer().await
     }
@@ -190,7 +190,7 @@ impl Replica {
     }
 
     /// Stops a failed replica on a best-effort basis, without transferring leadership.
-    pub async fn abandon(self) {
+    pub(crate) async fn abandon(self) {
         let ended = async {
             self.tasks.stop().await;
             self.group.shutdown().await;

@@ -92,7 +92,7 @@ impl Context<'_> {
             query,
             admin,
             upgrades,
-            backups: BackupService::new(group.clone(), options.data_dir.clone()).with_history(history.clone()),
+            backups: BackupService::new(group.clone(), options.data_dir.clone(), history.clone()),
             history,
             config,
             log_ins: LogInService::new(group.clone(), audit.clone(), options.certificates.clone()),

@@ -78,7 +78,8 @@ pub(super) async fn start(
         tasks.spawn(name, task);
     }
     let own_tables = OwnTables::new(group.clone(), identity.store_id, logs, settings.clone());
-    service_tasks.spawn("own publisher", self_report::run(options.clone(), addresses.clients, own_tables, program.clone()));
+    service_tasks
+        .spawn("own publisher", self_report::run(options.clone(), addresses.clients, own_tables, program.clone()));
     tasks.spawn("raise to the floor", floor.clone().run());
     floor.wait_before_serving().await?;
 

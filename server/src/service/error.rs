@@ -10,7 +10,7 @@ use crate::service::query_registry::AdmissionError;
 
 /// Why a query failed.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// The read barrier failed.
     #[error(transparent)]
     Barrier(#[from] BarrierError),

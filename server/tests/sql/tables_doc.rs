@@ -8,9 +8,9 @@ use std::path::Path;
 use unum_client::collect::PUBLISHED_TABLES;
 use unum_client::{DataType, sources};
 use unum_proto::schemas::current::CONFIG;
-use unum_server::service::audit;
-use unum_server::service::builtin_tables::raft_status;
-use unum_server::service::query_registry::{processlist, slow_query, statements_summary};
+use unum_server::test_support::{
+    AUDIT_LOG_COLUMNS, PROCESSLIST_COLUMNS, RAFT_STATUS_COLUMNS, SLOW_QUERY_COLUMNS, STATEMENTS_SUMMARY_COLUMNS,
+};
 use unum_sql::names::{DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL};
 use unum_sql::{SYSTEM_TABLES, heads};
 
@@ -18,15 +18,15 @@ type Columns = &'static [(&'static str, DataType, &'static str)];
 
 /// What a replica publishes, besides `node_info`.
 const OWN_TABLES: [(&str, &str, Columns); 5] = [
-    ("processlist", "running queries, as of the last push", processlist::COLUMNS),
-    ("slow_query", "the last 100 queries that took longer than `sql.slow_query_threshold_ms`", slow_query::COLUMNS),
+    ("processlist", "running queries, as of the last push", PROCESSLIST_COLUMNS),
+    ("slow_query", "the last 100 queries that took longer than `sql.slow_query_threshold_ms`", SLOW_QUERY_COLUMNS),
     (
         "statements_summary",
         "statement statistics by digest, for the current and previous 30-minute windows",
-        statements_summary::COLUMNS,
+        STATEMENTS_SUMMARY_COLUMNS,
     ),
-    ("raft_status", "Raft status reported by the replica", raft_status::COLUMNS),
-    ("audit_log", "failed logins and administrative changes", audit::COLUMNS),
+    ("raft_status", "Raft status reported by the replica", RAFT_STATUS_COLUMNS),
+    ("audit_log", "failed logins and administrative changes", AUDIT_LOG_COLUMNS),
 ];
 
 const HEAD: &str = "\

@@ -39,8 +39,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The flags that apply only with `--id auto`.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
-pub struct AutoFlags {
+pub(crate) struct AutoFlags {
     /// `--authority`
     pub authority: Option<PathBuf>,
     /// `--cert-hosts`
@@ -50,7 +49,7 @@ pub struct AutoFlags {
 /// The replica's data directory was retired. The next start obtains a new ID.
 #[derive(Debug, thiserror::Error)]
 #[error("retired the data directory {} and kept its data; restart to join under a new ID ({reason})", directory.display())]
-pub struct Retired {
+pub(crate) struct Retired {
     directory: PathBuf,
     reason: String,
 }

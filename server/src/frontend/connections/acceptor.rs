@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The result of accepting a connection.
 #[derive(Debug)]
-pub enum Accepted {
+pub(crate) enum Accepted {
     /// The connection was given a slot.
     Taken(Connection),
     /// The connection was rejected for this reason.
@@ -25,7 +25,7 @@ pub enum Accepted {
 
 /// Accepts connections.
 #[derive(Debug)]
-pub struct Connections {
+pub(crate) struct Connections {
     socket: TcpListener,
     slots: Arc<Slots>,
     /// The slots to use when all of the port's own are taken.
@@ -36,7 +36,7 @@ pub struct Connections {
 
 impl Connections {
     /// Accepts from `socket` within `bounds`.
-    pub fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
+    pub(crate) fn new(socket: TcpListener, bounds: Bounds, members: MemberAddresses) -> Self {
         let (slots, lender) = (Slots::new(bounds, members), SharedSlots::default());
         Self { socket, slots, lender, refusals: LogThrottle::new(), failures: LogThrottle::new() }
     }
@@ -56,7 +56,7 @@ impl Connections {
     }
 
     /// Accepts the next connection, retrying while system resources are exhausted.
-    pub async fn accept(&self) -> Accepted {
+    pub(crate) async fn accept(&self) -> Accepted {
         loop {
             match self.socket.accept().await {
                 Ok((stream, from)) => return self.assign_slot(stream, from),
@@ -97,7 +97,10 @@ impl Connections {
 }
 
 /// Streams admitted connections and passes rejected ones to `turned`.
-pub fn taken(connections: Connections, turned: impl Fn(TcpStream, String)) -> impl Stream<Item = Result<Connection>> {
+pub(crate) fn taken(
+    connections: Connections,
+    turned: impl Fn(TcpStream, String),
+) -> impl Stream<Item = Result<Connection>> {
     futures::stream::unfold((connections, turned), async |(connections, turned)| {
         loop {
             match connections.accept().await {

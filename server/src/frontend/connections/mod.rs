@@ -23,22 +23,22 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use unum_common::fair_share::share;
 
-pub use self::acceptor::{Accepted, Connections, taken};
-pub use self::socket::Connection;
+pub(crate) use self::acceptor::{Accepted, Connections, taken};
+pub(crate) use self::socket::Connection;
 
 /// Extra slots reserved for members' addresses. Each member has several connections to every other.
-pub const MEMBER_SLOTS: usize = 64;
+pub(crate) const MEMBER_SLOTS: usize = 64;
 
 /// The maximum number of IP addresses that `MemberAddresses` stores.
 const MEMBER_ADDRESSES_MAX: usize = 64;
 
 /// The IP addresses of cluster members. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct MemberAddresses(Arc<Mutex<BTreeSet<IpAddr>>>);
+pub(crate) struct MemberAddresses(Arc<Mutex<BTreeSet<IpAddr>>>);
 
 impl MemberAddresses {
     /// Records a member's address.
-    pub fn add(&self, address: IpAddr) {
+    pub(crate) fn add(&self, address: IpAddr) {
         let mut known = self.lock();
         if known.len() < MEMBER_ADDRESSES_MAX {
             known.insert(address.to_canonical());
@@ -93,7 +93,7 @@ impl Activity {
 
 /// Connection limits for a listener.
 #[derive(Debug, Clone, Copy)]
-pub struct Bounds {
+pub(crate) struct Bounds {
     /// The total limit.
     pub all: usize,
     /// The per-address limit, which leaves slots for other clients.
@@ -106,7 +106,7 @@ pub struct Bounds {
 
 impl Bounds {
     /// Allows `all` connections, at most three quarters of them from one address.
-    pub const fn of(all: usize) -> Self {
+    pub(crate) const fn of(all: usize) -> Self {
         Self { all, of_address: share(all), says_something: ACTIVITY_BYTES_MIN, shared: None }
     }
 
@@ -117,7 +117,7 @@ impl Bounds {
 
     /// Adjusts the activity threshold for TLS overhead.
     #[must_use]
-    pub const fn encrypted(self) -> Self {
+    pub(crate) const fn encrypted(self) -> Self {
         Self { says_something: ACTIVITY_BYTES_MIN + RECORD_BYTES, ..self }
     }
 }
@@ -338,18 +338,18 @@ impl SlotHandle {
 
 /// A weak handle for closing a connection from another task.
 #[derive(Debug, Clone)]
-pub struct CloseHandle(Weak<Activity>);
+pub(crate) struct CloseHandle(Weak<Activity>);
 
 impl CloseHandle {
     /// Closes the connection, even if it has requests in progress.
-    pub fn end(&self) {
+    pub(crate) fn end(&self) {
         if let Some(activity) = self.0.upgrade() {
             activity.end();
         }
     }
 
     /// Whether the connection has closed.
-    pub fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.0.strong_count() == 0
     }
 }

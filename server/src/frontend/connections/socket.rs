@@ -27,7 +27,7 @@ const WRITE_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A connection that times out if the peer sends nothing initially or stops reading.
 #[derive(Debug)]
-pub struct Connection {
+pub(crate) struct Connection {
     stream: TcpStream,
     /// Bytes received toward `FIRST_BYTES`.
     first: usize,

@@ -71,7 +71,7 @@ impl AdminApi {
     ) -> Result<Response<ResponseStream<wire::BackupPiece>>, Status> {
         let (who, address) = (principal(&request)?, address(&request));
         let wire::BackupRequest { stale, history } = request.into_inner();
-        let backup = self.backups.take_with(stale, history, &who).await;
+        let backup = self.backups.take(stale, history, &who).await;
         self.admin.audit_backup(user_name(&who), address, backup.as_ref().err().map(ToString::to_string));
         let backup = backup.map_err(from_backup)?;
         let header = serde_json::to_string(backup.header()).map_err(|e| Status::unavailable(e.to_string()))?;

@@ -122,7 +122,7 @@ impl WaitingAdmin {
 }
 
 /// Serves a gRPC port of a replica that is waiting for cluster bootstrap, until `stop` is cancelled.
-pub async fn serve_founder(
+pub(crate) async fn serve_founder(
     listener: Listener,
     asks: PortRole,
     founder: InitialMember,

@@ -24,7 +24,7 @@ use crate::service::ingest::PushDelays;
 
 /// The role of a gRPC port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PortRole {
+pub(crate) enum PortRole {
     /// The client port, where bootstrap is requested.
     Clients,
     /// The peer port, where replicas coordinate bootstrap.

@@ -21,7 +21,7 @@ use unum_proto::model::Query;
 use unum_proto::model::limits::LOOKUP_BYTES_MAX;
 use unum_proto::net::{diagnostic, error_number};
 use unum_proto::wire::look_up_reply::Outcome;
-use unum_proto::wire::{Failure, FoundRows, LookUpReply, LookUpRequest, QueryFooter, SentBack};
+use unum_proto::wire::{Failure, FoundRows, LookUpReply, LookUpRequest, SentBack};
 use unum_sql::running::{Running, scope};
 
 use super::arrow_stream::EncodedSchemas;

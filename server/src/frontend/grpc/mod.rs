@@ -35,7 +35,6 @@ mod uploads;
 mod watch;
 mod zero_copy;
 
-pub use bootstrap::serve_founder;
-pub use limits::PortRole;
-pub(crate) use server::serve_clients;
-pub use server::{Services, serve, serve_peers};
+pub(crate) use bootstrap::serve_founder;
+pub(crate) use limits::PortRole;
+pub(crate) use server::{Services, serve_clients, serve_peers};

@@ -99,7 +99,7 @@ async fn whole(result: ResultStream, schemas: &EncodedSchemas) -> Result<VecDequ
     let (head, mut parts) = result.head().await.map_err(status::from_query)?;
     let mut pieces = Pieces::begin(head, schemas)?;
     while let Some(part) = parts.ready() {
-        pieces.add(part, &parts)?;
+        pieces.add(part)?;
     }
     Ok(pieces.ready)
 }
@@ -156,7 +156,7 @@ async fn send(
             // Detect a disconnect even before rows arrive. Dropping the result cancels the query.
             gone = outbox.abandoned() => return Err(gone),
         };
-        pieces.add(part, &parts)?;
+        pieces.add(part)?;
     }
 }
 
@@ -177,7 +177,7 @@ impl Pieces {
         Ok(Self { stream, header: Some(head.header.into()), bytes, ready: VecDeque::new(), ended: false })
     }
 
-    fn add(&mut self, part: Part, parts: &Parts) -> Result<(), Status> {
+    fn add(&mut self, part: Part) -> Result<(), Status> {
         match part {
             Part::Rows(batch) if batch.num_rows() <= BATCH_ROWS_MAX => self.stream.write(&batch, &mut self.bytes)?,
             Part::Rows(batch) => {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
@@ -81,7 +80,7 @@ const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The services behind the gRPC API.
 #[derive(Debug, Clone)]
-pub struct Services {
+pub(crate) struct Services {
     /// The replica's Raft handle.
     pub group: Group,
     /// Handles pushes.
@@ -107,7 +106,7 @@ pub struct Services {
 }
 
 /// Serves the peer port until `stop`, then drains requests in progress.
-pub async fn serve_peers(
+pub(crate) async fn serve_peers(
     listener: Listener,
     services: Services,
     stop: CancellationToken,
@@ -145,17 +144,7 @@ pub async fn serve_peers(
     served
 }
 
-/// Serves the client port until `stop`, then drains requests in progress.
-pub async fn serve(
-    listener: Listener,
-    services: Services,
-    stop: CancellationToken,
-) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let (live, hub) = LiveQueries::new(Arc::clone(&services.query), stop.clone());
-    tokio::try_join!(serve_clients(listener, services, live, stop), hub.map(Ok)).map(drop)
-}
-
-/// Like [`serve`], with the live queries that the HTTP port shares.
+/// Serves the client port until `stop`, then drains requests in progress. The HTTP port shares `live`.
 pub(crate) async fn serve_clients(
     listener: Listener,
     services: Services,

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use futures::StreamExt;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
-use unum_proto::model::Diagnostic;
 use unum_proto::wire::{self, WatchReply};
 
 use super::arrow_stream::{ArrowStream, EncodedSchemas};

@@ -7,7 +7,7 @@ use crate::service::query::QueryService;
 
 /// The services behind the `/v1` routes.
 #[derive(Debug, Clone)]
-pub struct QueryApi {
+pub(crate) struct QueryApi {
     /// Runs statements.
     pub queries: Arc<QueryService>,
     /// Verifies passwords and tokens.

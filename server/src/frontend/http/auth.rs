@@ -21,7 +21,7 @@ pub(super) const SEND_CREDENTIALS: &str = "send the user and password in each re
 
 /// The hosts that may read metrics and detailed health checks without authenticating.
 #[derive(Debug, Clone)]
-pub enum Trusted {
+pub(crate) enum Trusted {
     /// Every host, because authentication is disabled.
     All,
     /// The replica's own host and these networks.
@@ -30,7 +30,7 @@ pub enum Trusted {
 
 impl Trusted {
     /// With authentication, trusts only the replica's own host and `networks`.
-    pub fn new(is_secured: bool, networks: &[IpNet]) -> Self {
+    pub(crate) fn new(is_secured: bool, networks: &[IpNet]) -> Self {
         if is_secured { Self::Of(networks.into()) } else { Self::All }
     }
 

@@ -105,8 +105,7 @@ fn encode(
     pieces: &mut Pieces,
 ) -> Result<Vec<u8>, Error> {
     let start = events::start(*form == Form::Snapshot, &delta.rows);
-    let mut piece =
-        format!("{start}{},\"changes\":[", warning_fields(&summary.footer)).into_bytes();
+    let mut piece = format!("{start}{},\"changes\":[", warning_fields(&summary.footer)).into_bytes();
     let mut list = ChangeList::new(summary.header, &delta.rows, bigint)?;
     let mut members = delta.changes().map(|(count, index)| format!("\"diff\":{count},\"index\":{index}"));
     loop {

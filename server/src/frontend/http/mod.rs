@@ -47,12 +47,12 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 use tower::Layer;
 
-pub use self::api::QueryApi;
-pub use self::auth::Trusted;
+pub(crate) use self::api::QueryApi;
+pub(crate) use self::auth::Trusted;
 use self::auth::{Caller, SEND_CREDENTIALS, untrusted_host};
 use self::bodies::Bodies;
 use self::over_limit::{Cause, OverLimit};
-pub use self::probes::Probes;
+pub(crate) use self::probes::Probes;
 use self::problem::Problem;
 use self::push::memory::Pool;
 use super::connection_limits::HTTP_CONNECTIONS_MAX;
@@ -105,44 +105,25 @@ enum Room {
     OverLimit(Cause),
 }
 
-/// Serves the HTTP port until `stop`, then completes the requests in progress. Omits the routes that publish
-/// and follow.
-pub async fn serve(
-    listener: Listener,
-    services: (Probes, QueryApi),
-    trusted: Trusted,
-    revocations: Revocations,
-    stop: CancellationToken,
-) {
-    serve_with_publishers(listener, services, None, trusted, revocations, stop).await;
-}
-
-pub(crate) async fn serve_with_publishers(
+/// Serves the HTTP port until `stop`, then completes the requests in progress.
+pub(crate) async fn serve(
     listener: Listener,
     (probes, queries): (Probes, QueryApi),
-    publishers: Option<Publishers>,
+    publishers: Publishers,
     trusted: Trusted,
     revocations: Revocations,
     stop: CancellationToken,
 ) {
-    let (client_slots, shed) =
-        publishers.as_ref().map(|all| (all.client_slots.clone(), all.shed.clone())).unwrap_or_default();
-    let publishers = publishers.map(|Publishers { uploads, publishing, live, client_slots, shed }| {
-        let pool = Arc::new(Pool::new(shed));
-        let uploads = push::routes(queries.clone(), uploads, Arc::clone(&pool));
-        uploads.merge(follow::routes(queries.clone(), live, client_slots.clone())).merge(publisher::routes(
-            queries.clone(),
-            publishing,
-            pool,
-            client_slots,
-            stop.clone(),
-        ))
-    });
+    let Publishers { uploads, publishing, live, client_slots, shed } = publishers;
+    let pool = Arc::new(Pool::new(shed.clone()));
+    let publishers = push::routes(queries.clone(), uploads, Arc::clone(&pool))
+        .merge(follow::routes(queries.clone(), live, client_slots.clone()))
+        .merge(publisher::routes(queries.clone(), publishing, pool, client_slots.clone(), stop.clone()));
     let api = query::routes(queries.clone())
         .merge(report::routes(queries.clone()))
         .layer(middleware::from_fn_with_state(queries.clone(), session::renew))
         .merge(session::routes(queries.clone()))
-        .merge(publishers.unwrap_or_default())
+        .merge(publishers)
         .merge(watch::routes(queries.clone(), stop.clone()))
         .layer(middleware::from_fn(session::without_password_dialog))
         .layer(middleware::from_fn_with_state(queries.clone(), cluster::check));
@@ -151,7 +132,7 @@ pub(crate) async fn serve_with_publishers(
 }
 
 /// Serves the HTTP port of a replica that is waiting for `unum init`, until `stop`.
-pub async fn serve_founder(
+pub(crate) async fn serve_founder(
     listener: Listener,
     founder: InitialMember,
     metrics: PrometheusHandle,

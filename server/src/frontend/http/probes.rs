@@ -22,7 +22,7 @@ const READY_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// The components that `/readyz` and `/metrics` report on.
 #[derive(Debug, Clone)]
-pub struct Probes {
+pub(crate) struct Probes {
     /// Provides the leader and the Raft status.
     pub group: Group,
     /// Provides the read barrier.

@@ -73,10 +73,9 @@ impl ParsedRequest {
     /// If the request is too large or invalid.
     pub(super) async fn read(head: &Parts, body: Body, user: String) -> Result<Self, Problem> {
         let body = whole(head, body, MESSAGE_BYTES_MAX, "bind long values, or push them").await?;
-        let body = String::from_utf8(body)
-            .map_err(|_| Problem::wrong("the body is not valid UTF-8; send uncompressed UTF-8 text"))?;
-        // Some editors add a byte order mark.
-        let body = body.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(body);
+        let body = unum_proto::text::decode(&body)
+            .map_err(|invalid| Problem::wrong(format!("the body is not uncompressed text: {invalid}")))?
+            .into_owned();
         let reads_only = head.method != Method::POST;
         let mut said = in_query(head.uri.query().unwrap_or_default())?;
         // No SQL statement starts with a brace.

@@ -13,7 +13,6 @@ use axum::routing::get;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
-use unum_proto::model::Diagnostic;
 
 use super::api::QueryApi;
 use super::auth::Caller;
@@ -106,8 +105,7 @@ impl EventStream {
     async fn send(&self, batch: Batch) -> Result<(), query::Error> {
         let start = events::start(batch.is_snapshot, batch.rows.rows());
         let counts = events::counts(batch.header, batch.footer.rows);
-        let mut piece =
-            format!("{start}{counts},{},\"changes\":[", warning_fields(&batch.footer)).into_bytes();
+        let mut piece = format!("{start}{counts},{},\"changes\":[", warning_fields(&batch.footer)).into_bytes();
         let mut list = ChangeList::new(batch.header, batch.rows.rows(), self.bigint)?;
         let mut members = batch.rows.counts().iter().map(|count| format!("\"diff\":{count}"));
         while list.write_some(&mut members, &mut piece)? {

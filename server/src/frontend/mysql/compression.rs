@@ -19,7 +19,7 @@ const FAST: i32 = 1;
 
 /// The negotiated compression algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Method {
+pub(crate) enum Method {
     /// Supported by all clients.
     Zlib,
     /// Optional in official MySQL clients since 8.0.18.

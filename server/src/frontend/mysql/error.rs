@@ -16,7 +16,7 @@ use crate::service::{query, watch};
 
 /// An error in MySQL's format.
 #[derive(Debug, Clone)]
-pub struct Failure {
+pub(crate) struct Failure {
     /// The MySQL error number.
     pub code: u16,
     /// SQLSTATE.
@@ -40,22 +40,22 @@ impl Failure {
     }
 
     /// The connection limit was reached.
-    pub fn too_many_connections(why: &str) -> Self {
+    pub(crate) fn too_many_connections(why: &str) -> Self {
         Self::new(1040, b"08004", format!("too many connections: {why}; try another replica"))
     }
 
     /// The replica is shutting down.
-    pub fn stopping() -> Self {
+    pub(crate) fn stopping() -> Self {
         Self::new(1053, CONNECTION, "the replica is stopping; connect to another one".to_owned())
     }
 
     /// The connection was closed by `KILL`.
-    pub fn killed() -> Self {
+    pub(crate) fn killed() -> Self {
         Self::new(1317, b"70100", "the connection was killed".to_owned())
     }
 
     /// Authentication failed.
-    pub fn denied(user: &str, host: IpAddr, why: impl std::fmt::Display) -> Self {
+    pub(crate) fn denied(user: &str, host: IpAddr, why: impl std::fmt::Display) -> Self {
         Self::new(1045, b"28000", format!("access denied for user '{user}'@'{host}': {why}"))
     }
 
@@ -67,24 +67,24 @@ impl Failure {
     }
 
     /// The client did not use TLS, which the cluster requires.
-    pub fn insecure() -> Self {
+    pub(crate) fn insecure() -> Self {
         let why = "this cluster requires TLS; connect with --ssl-ca=replicas-authority.pem and --ssl-mode=VERIFY_CA \
              (mysql) or --ssl-verify-server-cert (mariadb)";
         Self::new(3159, GENERAL, why.to_owned())
     }
 
     /// The replica is waiting for bootstrap.
-    pub fn waits(why: String) -> Self {
+    pub(crate) fn waits(why: String) -> Self {
         Self::new(3032, GENERAL, why)
     }
 
     /// The command is unsupported.
-    pub fn unknown_command(command: u8) -> Self {
+    pub(crate) fn unknown_command(command: u8) -> Self {
         Self::new(1047, CONNECTION, format!("unknown command {command:#04x}"))
     }
 
     /// The prepared statement does not exist.
-    pub fn unknown_statement(id: u32) -> Self {
+    pub(crate) fn unknown_statement(id: u32) -> Self {
         Self::new(1243, GENERAL, format!("unknown prepared statement {id}; prepare it on this connection"))
     }
 
@@ -103,7 +103,7 @@ impl Failure {
     }
 
     /// The prepared statement limit was reached.
-    pub fn too_many_statements(max: usize) -> Self {
+    pub(crate) fn too_many_statements(max: usize) -> Self {
         let why = format!(
             "a connection is limited to {max} prepared statements and 8 MiB in total; close some or open another \
              connection"
@@ -112,12 +112,12 @@ impl Failure {
     }
 
     /// The parameters of a prepared statement are malformed.
-    pub fn wrong_arguments(why: impl std::fmt::Display) -> Self {
+    pub(crate) fn wrong_arguments(why: impl std::fmt::Display) -> Self {
         Self::new(1210, GENERAL, format!("invalid prepared statement parameters: {why}"))
     }
 
     /// Encodes an ERR packet.
-    pub fn packet(&self) -> Vec<u8> {
+    pub(crate) fn packet(&self) -> Vec<u8> {
         let state = SqlState::new(*self.state);
         let mut packet = Vec::new();
         ErrPacket::Error(ServerError::new(self.code, Some(state), self.message.as_bytes())).serialize(&mut packet);
@@ -189,7 +189,9 @@ pub(crate) fn number_and_state_of_watch(error: &watch::Error) -> (u16, &'static 
 
 fn of_statement(error: &unum_sql::Error) -> (u16, &'static [u8; 5]) {
     match error {
-        unum_sql::Error::Invalid(_) | unum_sql::Error::Unavailable(_) | unum_sql::Error::TooFewSamples(_) => (1105, GENERAL),
+        unum_sql::Error::Invalid(_) | unum_sql::Error::Unavailable(_) | unum_sql::Error::TooFewSamples(_) => {
+            (1105, GENERAL)
+        }
         unum_sql::Error::Wrong(ErrorKind::Ambiguous, _) => (1052, b"23000"),
         unum_sql::Error::Wrong(ErrorKind::Ungrouped, _) => (1055, SYNTAX),
         unum_sql::Error::Wrong(ErrorKind::Undistinct, _) => (3065, GENERAL),

@@ -52,7 +52,7 @@ const FULL_AUTH_REQUIRED: [u8; 2] = [1, 4];
 
 /// A client that has completed the handshake.
 #[derive(Debug)]
-pub struct AuthenticatedClient {
+pub(crate) struct AuthenticatedClient {
     /// The user name that the client supplied.
     pub user: String,
     /// The authenticated identity.
@@ -63,7 +63,7 @@ pub struct AuthenticatedClient {
 
 /// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Refused {
+pub(crate) enum Refused {
     /// A transport or protocol failure.
     #[error(transparent)]
     Broken(#[from] ConnectionError),
@@ -80,7 +80,7 @@ impl From<LogInError> for Refused {
 
 /// Authenticates MySQL clients.
 #[derive(Debug, Clone)]
-pub struct Authenticator {
+pub(crate) struct Authenticator {
     /// The server's TLS certificates.
     pub certificates: Option<Certificates>,
     /// Revoked certificates.
@@ -132,7 +132,7 @@ fn salt() -> [u8; SALT_BYTES] {
 
 /// The server's challenge and the client's first packet.
 #[derive(Debug)]
-pub struct Hello {
+pub(crate) struct Hello {
     salt: [u8; SALT_BYTES],
     /// The client's handshake response or TLS request.
     packet: Vec<u8>,
@@ -140,20 +140,20 @@ pub struct Hello {
 
 impl Hello {
     /// Whether the client requested a TLS upgrade.
-    pub fn wants_tls(&self) -> bool {
+    pub(crate) fn wants_tls(&self) -> bool {
         // A TLS request is a truncated handshake response.
         self.packet.len() == SslRequest::SIZE.unwrap_or_default()
     }
 
     /// Replaces the TLS request with the handshake response that followed it.
-    pub fn again(self, packet: Vec<u8>) -> Self {
+    pub(crate) fn again(self, packet: Vec<u8>) -> Self {
         Self { packet, ..self }
     }
 }
 
 impl Authenticator {
     /// Sends the greeting for connection `id` and reads the client's first packet.
-    pub async fn greet(&self, wire: &mut Wire, id: u32) -> Result<Hello, ConnectionError> {
+    pub(crate) async fn greet(&self, wire: &mut Wire, id: u32) -> Result<Hello, ConnectionError> {
         let salt = salt();
         let own = if self.certificates.is_some() { OWN | CapabilityFlags::CLIENT_SSL } else { OWN };
         let method = if self.log_ins.is_needed() { SHA2 } else { NATIVE };
@@ -177,7 +177,7 @@ impl Authenticator {
     }
 
     /// Authenticates a client and negotiates capabilities. `shown` is its certificate's identity, if any.
-    pub async fn admit(
+    pub(crate) async fn admit(
         &self,
         wire: &mut Wire,
         hello: &Hello,
@@ -200,7 +200,7 @@ impl Authenticator {
     }
 
     /// Authenticates a `COM_CHANGE_USER` request.
-    pub async fn admit_other(
+    pub(crate) async fn admit_other(
         &self,
         wire: &mut Wire,
         mut said: &[u8],

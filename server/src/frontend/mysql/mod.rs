@@ -7,7 +7,7 @@
 
 mod compression;
 mod cursor;
-pub mod error;
+pub(crate) mod error;
 mod handshake;
 mod packet;
 mod prepared;
@@ -24,9 +24,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
 
 use self::error::Failure;
-pub use self::handshake::Authenticator;
+pub(crate) use self::handshake::Authenticator;
 use self::handshake::{LOGIN_TIMEOUT, Refused};
-pub use self::session::Services;
+pub(crate) use self::session::Services;
 use self::session::Session;
 use self::wire::{ConnectionError, Wire};
 use super::connection_limits;
@@ -35,7 +35,7 @@ use super::listener::Listener;
 use crate::service::cluster::init::InitialMember;
 
 /// Serves MySQL clients until `stop`, then drains requests in progress.
-pub async fn serve(listener: Listener, services: Services, stop: CancellationToken) {
+pub(crate) async fn serve(listener: Listener, services: Services, stop: CancellationToken) {
     let connections = listener.connections(connection_limits::of_mysql(), MemberAddresses::default());
     let mut served = JoinSet::new();
     loop {
@@ -67,7 +67,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
 }
 
 /// Rejects clients with a waiting-for-bootstrap error until `stop`.
-pub async fn serve_founder(listener: Listener, founder: InitialMember, stop: CancellationToken) {
+pub(crate) async fn serve_founder(listener: Listener, founder: InitialMember, stop: CancellationToken) {
     let connections = listener.connections(connection_limits::of_mysql(), MemberAddresses::default());
     loop {
         let came = tokio::select! {

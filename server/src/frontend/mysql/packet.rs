@@ -15,7 +15,7 @@ pub(super) const HEAD_BYTES: usize = 4;
 
 /// An error that ends the connection.
 #[derive(Debug, thiserror::Error)]
-pub enum ConnectionError {
+pub(crate) enum ConnectionError {
     /// The socket closed or failed.
     #[error(transparent)]
     Io(#[from] io::Error),

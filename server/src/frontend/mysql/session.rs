@@ -42,7 +42,7 @@ const RESET_CONNECTION: u8 = Command::COM_RESET_CONNECTION as u8;
 
 /// The services that a MySQL connection uses.
 #[derive(Debug, Clone)]
-pub struct Services {
+pub(crate) struct Services {
     /// Executes SQL statements.
     pub queries: Arc<QueryService>,
     /// Authenticates MySQL clients.
@@ -382,6 +382,7 @@ impl<'a> Session<'a> {
         // Parse the whole text with the session settings in effect on arrival.
         let text = text(packet)?;
         // Some editors add a byte order mark.
+        // `mysql < FILE` sends the file's byte order mark.
         let text = unum_sql::plain(text.strip_prefix('\u{feff}').unwrap_or(text), &self.sql)?.into_owned();
         let statements = unum_sql::statements(&text);
         let last = statements.len() - 1;

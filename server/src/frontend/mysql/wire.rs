@@ -32,7 +32,7 @@ const READ_BYTES: usize = 16 * 1024;
 const WRITE_BYTES: usize = 64 * 1024;
 
 /// MySQL packet framing over a connection.
-pub struct Wire {
+pub(crate) struct Wire {
     stream: Stream,
     /// The next sequence number, shared by both directions.
     number: u8,
@@ -55,14 +55,14 @@ impl std::fmt::Debug for Wire {
 
 impl Wire {
     /// Wraps a newly accepted connection.
-    pub fn new(connection: Connection) -> Self {
+    pub(crate) fn new(connection: Connection) -> Self {
         let stream = Stream::Left(connection);
         let (input, output, leaving) = (BytesMut::new(), BytesMut::new(), BytesMut::new());
         Self { stream, number: 0, input, output, leaving, packet_max: GREETING_BYTES_MAX, compressed: None }
     }
 
     /// Reads a handshake packet without reading ahead, since TLS may start right after it.
-    pub async fn read_greeting(&mut self) -> Result<Vec<u8>, ConnectionError> {
+    pub(crate) async fn read_greeting(&mut self) -> Result<Vec<u8>, ConnectionError> {
         let mut head = [0; HEAD_BYTES];
         self.stream.read_exact(&mut head).await?;
         if head[3] != self.number {
@@ -86,7 +86,7 @@ impl Wire {
     }
 
     /// Upgrades to TLS. Also returns the identity in the client's certificate, if any.
-    pub async fn secured(
+    pub(crate) async fn secured(
         self,
         certificates: &Certificates,
         revocations: &Revocations,
@@ -99,22 +99,22 @@ impl Wire {
     }
 
     /// Whether the connection uses TLS.
-    pub fn is_secured(&self) -> bool {
+    pub(crate) fn is_secured(&self) -> bool {
         matches!(self.stream, Stream::Right(_))
     }
 
     /// Raises the packet size limit after authentication.
-    pub fn admit(&mut self) {
+    pub(crate) fn admit(&mut self) {
         self.packet_max = PACKET_BYTES_MAX;
     }
 
     /// Enables compression in both directions.
-    pub fn compress(&mut self, method: Method) {
+    pub(crate) fn compress(&mut self, method: Method) {
         self.compressed = Some(Compressed::new(method));
     }
 
     /// Resets the sequence number for a new command.
-    pub fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         self.number = 0;
         if let Some(compressed) = &mut self.compressed {
             compressed.begin();
@@ -122,7 +122,7 @@ impl Wire {
     }
 
     /// Reads the next packet, or `None` if the client closed the connection. Cancel safe.
-    pub async fn read(&mut self) -> Result<Option<BytesMut>, ConnectionError> {
+    pub(crate) async fn read(&mut self) -> Result<Option<BytesMut>, ConnectionError> {
         loop {
             if let Some(packet) = self.take_packet()? {
                 return Ok(Some(packet));
@@ -148,7 +148,7 @@ impl Wire {
     }
 
     /// Waits for the client to disconnect, buffering up to one packet's worth of input.
-    pub async fn disconnected(&mut self) -> io::Error {
+    pub(crate) async fn disconnected(&mut self) -> io::Error {
         loop {
             if self.waiting() >= PACKET_BYTES_MAX {
                 return std::future::pending().await;
@@ -199,7 +199,7 @@ impl Wire {
 
     /// Briefly discards an oversized packet, since clients do not read the error while sending. Does nothing with
     /// compression, where the packet's end is unknown.
-    pub async fn discard_oversized(&mut self) {
+    pub(crate) async fn discard_oversized(&mut self) {
         if self.compressed.is_none() {
             // A client that sends for longer may miss the error.
             let _ = tokio::time::timeout(DISCARD_TIMEOUT, self.discard_parts()).await;
@@ -239,7 +239,7 @@ impl Wire {
     }
 
     /// Buffers a packet for the next flush.
-    pub fn put(&mut self, mut packet: &[u8]) {
+    pub(crate) fn put(&mut self, mut packet: &[u8]) {
         loop {
             let (part, rest) = packet.split_at(packet.len().min(PAYLOAD_BYTES_MAX));
             let [low, middle, high, ..] = part.len().to_le_bytes();
@@ -255,12 +255,12 @@ impl Wire {
     }
 
     /// Whether enough output is buffered to flush.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.output.len() >= WRITE_BYTES
     }
 
     /// Sends buffered output. If cancelled, the next call resumes where it stopped.
-    pub async fn flush(&mut self) -> Result<(), ConnectionError> {
+    pub(crate) async fn flush(&mut self) -> Result<(), ConnectionError> {
         loop {
             while !self.leaving.is_empty() {
                 if self.stream.write_buf(&mut self.leaving).await? == 0 {
@@ -280,7 +280,7 @@ impl Wire {
     }
 
     /// Shuts down the write side and closes the connection.
-    pub async fn close(mut self) {
+    pub(crate) async fn close(mut self) {
         // Errors do not matter on a closing connection.
         let _ = self.stream.shutdown().await;
     }

@@ -100,8 +100,8 @@ fn offset_from_most(clocks: impl Iterator<Item = RemoteClock>) -> Duration {
 }
 
 /// Chooses the replica that sends alerts to `destination`. Among the members configured with it, prefers one that can
-/// deliver, then the leader, then the lowest ID. A leader whose settings are unknown, such as one running version
-/// 0.2.0, is assumed to be the sender.
+/// deliver, then the leader, then the lowest ID. A leader whose settings are unknown is assumed to be
+/// the sender.
 fn choose_sender(leader: ReplicaId, members: &BTreeMap<ReplicaId, Destinations>, destination: u64) -> ReplicaId {
     let ranks = members.iter().filter_map(|(id, all)| Some((!all.get(&destination)?, *id != leader, *id)));
     ranks.min().filter(|_| members.contains_key(&leader)).map_or(leader, |(.., id)| id)

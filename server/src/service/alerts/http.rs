@@ -177,11 +177,12 @@ pub(super) fn parse_url(text: &str) -> Option<Url> {
 }
 
 fn read(path: &Path) -> anyhow::Result<String> {
-    let mut text = String::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
-    let bytes = read.map_err(|e| anyhow!("cannot read {}: {}", path.display(), io_error::explain_text_at(path, &e)))?;
-    ensure!(bytes as u64 <= FILE_BYTES_MAX, "{} exceeds {FILE_BYTES_MAX} bytes", path.display());
-    Ok(text.trim_end_matches(['\r', '\n']).trim_start_matches('\u{feff}').to_owned())
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    read.map_err(|e| anyhow!("cannot read {}: {}", path.display(), io_error::explain_at(path, &e)))?;
+    ensure!(bytes.len() as u64 <= FILE_BYTES_MAX, "{} exceeds {FILE_BYTES_MAX} bytes", path.display());
+    let text = unum_proto::text::decode(&bytes).map_err(|e| anyhow!("cannot read {}: {e}", path.display()))?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 /// Reads the file that the setting `key` names.
@@ -197,17 +198,20 @@ fn read_secret(key: &str, path: &Path) -> anyhow::Result<String> {
 #[expect(clippy::disallowed_methods, reason = "the HTTP client panics without it, and this is Unum's own program")]
 fn install_tls_provider() {
     // This fails only if a provider is already installed.
-    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+    let _ = std::sync::Arc::unwrap_or_clone(unum_proto::pki::tls::provider()).install_default();
 }
 
 impl Endpoint {
     /// Builds a request to this endpoint. Blocks on file reads.
-    fn request(&self, method: Method) -> anyhow::Result<RequestBuilder> {
-        let url = match &self.address {
+    fn request(&self, method: Method, query: &[(String, String)]) -> anyhow::Result<RequestBuilder> {
+        let mut url = match &self.address {
             Address::Public(url) | Address::Secret(url) => url.clone(),
             Address::File(path) => parse_url(&read_secret("url_file", path)?)
                 .with_context(|| format!("{} must contain one HTTP or HTTPS URL", path.display()))?,
         };
+        for (name, value) in query {
+            url.query_pairs_mut().append_pair(name, value);
+        }
         let has_tls = url.scheme() == "https";
         install_tls_provider();
         let mut client = reqwest::Client::builder()
@@ -230,7 +234,10 @@ impl Endpoint {
             // Plain HTTP must work on a host without CA certificates.
             client = client.tls_certs_only([]);
         }
-        let request = client.build().context("cannot set up HTTPS; install the ca-certificates package, or set ca_file")?.request(method, url);
+        let request = client
+            .build()
+            .context("cannot set up HTTPS; install the ca-certificates package, or set ca_file")?
+            .request(method, url);
         Ok(match &self.credentials {
             None => request,
             Some(Credentials::Basic { user, password_file }) => {
@@ -262,7 +269,7 @@ impl Client {
 
     pub(super) async fn post(&mut self, body: &Value) -> anyhow::Result<()> {
         let sent = self
-            .send(Method::POST, |request| request.header(CONTENT_TYPE, "application/json").body(body.to_string()))
+            .send(Method::POST, &[], |request| request.header(CONTENT_TYPE, "application/json").body(body.to_string()))
             .await;
         metrics::counter!("unum_notifications_total", "outcome" => if sent.is_ok() { "delivered" } else { "failed" })
             .increment(1);
@@ -277,7 +284,7 @@ impl Client {
     }
 
     pub(super) async fn get(&mut self, query: &[(&str, &str)]) -> anyhow::Result<Vec<u8>> {
-        let (mut response, mut body) = (self.send(Method::GET, |request| request.query(query)).await?, Vec::new());
+        let (mut response, mut body) = (self.send(Method::GET, query, |request| request).await?, Vec::new());
         while let Some(chunk) = response.chunk().await.map_err(reqwest::Error::without_url)? {
             body.extend_from_slice(&chunk);
             ensure!(body.len() <= RESPONSE_BYTES_MAX, "the response exceeds {RESPONSE_BYTES_MAX} bytes");
@@ -288,10 +295,12 @@ impl Client {
     async fn send(
         &mut self,
         method: Method,
+        query: &[(&str, &str)],
         complete: impl FnOnce(RequestBuilder) -> RequestBuilder,
     ) -> anyhow::Result<Response> {
         let endpoint = self.endpoint.clone();
-        let request = tokio::task::spawn_blocking(move || endpoint.request(method)).await??;
+        let query: Vec<_> = query.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let request = tokio::task::spawn_blocking(move || endpoint.request(method, &query)).await??;
         let started = Instant::now();
         let mut response = complete(request).send().await.map_err(unanswered)?;
         let status = response.status();

@@ -39,7 +39,7 @@ use self::alarms::Scope;
 pub(crate) use self::alarms::alarm_of;
 use self::alert::{Alert, Origin};
 use self::health::Health;
-pub use self::settings::AlertmanagerSection;
+pub(crate) use self::settings::AlertmanagerSection;
 use self::settings::Kind;
 pub(crate) use self::settings::{AlertsSection, Settings, WebhookSections};
 use crate::service::cluster::peer_monitor::PeerMonitor;

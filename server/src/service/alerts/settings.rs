@@ -119,7 +119,7 @@ fn credentials(
 /// The `[alertmanager]` section.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(try_from = "AlertmanagerKeys")]
-pub struct AlertmanagerSection(Vec<Destination>);
+pub(crate) struct AlertmanagerSection(Vec<Destination>);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

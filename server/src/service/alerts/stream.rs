@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout};
 use unum_catalog::Proposal;
 use unum_catalog::rules::Rules;
 use unum_common::{clock, ticker};
-use unum_proto::model::{ClusterId, FeatureLevel};
+use unum_proto::model::ClusterId;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{Delivered, Delivery};
 use unum_raft::Group;

@@ -18,9 +18,7 @@ struct Catalog(State);
 impl Catalog {
     fn new() -> Self {
         let mut catalog = Self(State::default());
-        for level in [FeatureLevel::V2, FeatureLevel::V3, FeatureLevel::V4] {
-            catalog.apply(&Command::SetLevel { at_us: 0, level });
-        }
+        catalog.0.raise_level_offline(FeatureLevel::NEWEST, 0);
         let rule = |(name, select): (&str, &str)| RuleDefinition {
             name: name.into(),
             severity: Severity::Warning.into(),

@@ -4,7 +4,7 @@
 //! the append-only table `audit_log`. Bursts of rejections are counted. Every entry is also written to the external
 //! sink, if one is configured.
 
-pub mod sink;
+pub(crate) mod sink;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use unum_catalog::Proposal;
 /// The name of the audit table.
-pub use unum_catalog::rbac::AUDIT_TABLE as TABLE;
+pub(crate) use unum_catalog::rbac::AUDIT_TABLE as TABLE;
 use unum_catalog::rbac::Denied;
 use unum_common::clock;
 use unum_common::rate_limit::RateLimiter;
-use unum_proto::model::{FeatureLevel, Invalid, Kept, Principal, Push, Row, TableSnapshot, Who};
+use unum_proto::model::{Invalid, Kept, Principal, Push, Row, TableSnapshot, Who};
 use unum_proto::stored::AuditEntry;
 use unum_proto::typed_rows;
 use unum_raft::{Group, ProposeError};
@@ -25,8 +25,8 @@ use unum_sdk::Table;
 
 use crate::service::audit::sink::AuditSink;
 
-/// Retention of one replica's entries at feature level 1.
-const LEVEL_1_RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 24 * 3_600_000 };
+/// Retention of the entries that one replica pushes.
+const PUSHED_RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: 90 * 24 * 3_600_000 };
 
 /// Maximum rejections per second and address that each get their own row. Further rejections are aggregated into a
 /// count.
@@ -58,7 +58,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
 const COMMIT_RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The entry to commit together with a change.
-pub fn atomic_entry(group: &Group, user: &str, address: &str, statement: &str) -> AuditEntry {
+pub(crate) fn atomic_entry(group: &Group, user: &str, address: &str, statement: &str) -> AuditEntry {
     let cut = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
     AuditEntry {
         replica: group.replica().into(),
@@ -99,7 +99,7 @@ pub(crate) fn check_push(who: &Principal, push: &Push) -> Result<(), Denied> {
 
 /// An audited action.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// The user name that the client supplied.
     pub user: String,
     /// The client's address, without the port.
@@ -124,7 +124,7 @@ impl Entry {
 
 /// Whether the action took effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Outcome {
+pub(crate) enum Outcome {
     /// The action succeeded.
     Done,
     /// The action succeeded, and its Raft command has already added the entry to the audit table.
@@ -137,7 +137,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// The outcome of a change that was proposed to the cluster.
-    pub fn of_proposal<T>(result: &Result<T, ProposeError>) -> Self {
+    pub(crate) fn of_proposal<T>(result: &Result<T, ProposeError>) -> Self {
         match result {
             Ok(_) => Self::Done,
             Err(error @ ProposeError::OutcomeUnknown(_)) => Self::Unknown(error.to_string()),
@@ -171,7 +171,7 @@ typed_rows! {
 
 /// A guard that records a change in the audit log, even if the change is cancelled.
 #[derive(Debug)]
-pub struct Pending<'a> {
+pub(crate) struct Pending<'a> {
     log: &'a AuditLog,
     entry: Option<Entry>,
 }
@@ -180,12 +180,12 @@ impl Pending<'_> {
     /// Records the result of a change that cannot carry its own entry, such as a membership change.
     ///
     /// The entry of a successful change is committed before this returns, or queued if there is no quorum.
-    pub async fn commit<T>(mut self, group: &Group, result: &Result<T, ProposeError>) {
+    pub(crate) async fn commit<T>(mut self, group: &Group, result: &Result<T, ProposeError>) {
         // Leave the entry in the guard, so that it is still recorded if the client disconnects during the commit.
         let Some(entry) = &mut self.entry else { return };
         entry.outcome = Outcome::of_proposal(result);
         if result.is_ok() {
-let stored = atomic_entry(group, &entry.user, &entry.address, &entry.statement);
+            let stored = atomic_entry(group, &entry.user, &entry.address, &entry.statement);
             match commit_entry(group, stored).await {
                 Ok(()) => entry.outcome = Outcome::Committed,
                 Err(error) => tracing::warn!(%error, "cannot commit an audit log entry; queueing it"),
@@ -194,7 +194,7 @@ let stored = atomic_entry(group, &entry.user, &entry.address, &entry.statement);
     }
 
     /// Records the change with its outcome.
-    pub fn ended(mut self, outcome: Outcome) {
+    pub(crate) fn ended(mut self, outcome: Outcome) {
         if let Some(entry) = self.entry.take() {
             self.log.record(Entry { outcome, ..entry });
         }
@@ -211,7 +211,7 @@ impl Drop for Pending<'_> {
 
 /// The audit log of a replica. Clones share it.
 #[derive(Debug, Clone)]
-pub struct AuditLog(Arc<Inner>);
+pub(crate) struct AuditLog(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -230,24 +230,24 @@ struct Waiting {
 
 impl AuditLog {
     /// Creates an empty log that also writes its entries to `copy`.
-    pub fn new(copy: Option<AuditSink>) -> Self {
+    pub(crate) fn new(copy: Option<AuditSink>) -> Self {
         Self(Arc::new(Inner { rates: RateLimiter::default(), waiting: Mutex::default(), copy }))
     }
 
     /// Starts auditing a change. Dropping the guard early records an unknown outcome.
-    pub fn begin(&self, user: String, address: String, statement: String) -> Pending<'_> {
+    pub(crate) fn begin(&self, user: String, address: String, statement: String) -> Pending<'_> {
         let outcome = Outcome::Unknown("the client stopped waiting for the result".into());
         Pending { log: self, entry: Some(Entry { user, address, statement, outcome }) }
     }
 
     /// Records an action, subject to the per-address rate limit.
-    pub fn record(&self, entry: Entry) {
+    pub(crate) fn record(&self, entry: Entry) {
         self.record_limited(entry, ROWS_PER_ADDRESS_PER_S);
     }
 
     /// Records an action of an unauthenticated client. These are always aggregated by address, because they are cheap
     /// to repeat and must not crowd out other entries.
-    pub fn record_unauthenticated(&self, entry: Entry) {
+    pub(crate) fn record_unauthenticated(&self, entry: Entry) {
         self.record_limited(entry, 0);
     }
 
@@ -299,7 +299,7 @@ impl AuditLog {
     ///
     /// # Errors
     /// Never in practice: the schema is valid.
-    pub fn waiting(&self) -> Result<Option<(TableSnapshot, usize)>, Invalid> {
+    pub(crate) fn waiting(&self) -> Result<Option<(TableSnapshot, usize)>, Invalid> {
         let mut waiting = self.0.waiting.lock();
         if waiting.rows.len() < WAITING_MAX / 2 && waiting.since.is_some_and(|since| since.elapsed() >= FLUSH_INTERVAL)
         {
@@ -313,11 +313,11 @@ impl AuditLog {
             return Ok(None);
         }
         let table = waiting.rows.iter().cloned().fold(Table::new(TABLE, COLUMNS)?, Table::row).snapshot();
-        Ok(Some((table.added(LEVEL_1_RETENTION), waiting.rows.len())))
+        Ok(Some((table.added(PUSHED_RETENTION), waiting.rows.len())))
     }
 
     /// Removes the oldest `count` entries once they are published.
-    pub fn published(&self, count: usize) {
+    pub(crate) fn published(&self, count: usize) {
         self.0.waiting.lock().rows.drain(..count);
     }
 }

@@ -19,7 +19,7 @@ const WAITING_MAX: usize = 10_000;
 
 /// Writes JSON lines to a file or to syslog. Clones share the destination.
 #[derive(Debug, Clone)]
-pub struct AuditSink(SyncSender<String>);
+pub(crate) struct AuditSink(SyncSender<String>);
 
 enum Sink {
     /// Reopened for each batch, to allow log rotation.
@@ -39,7 +39,7 @@ impl AuditSink {
     ///
     /// # Errors
     /// When it cannot be written.
-    pub fn open(target: &str) -> std::io::Result<Self> {
+    pub(crate) fn open(target: &str) -> std::io::Result<Self> {
         let mut sink = match target {
             "syslog" => Sink::Syslog(syslog()?),
             path => {
@@ -62,7 +62,7 @@ impl AuditSink {
     }
 
     /// Queues a line without blocking, or drops it if the queue is full.
-    pub fn write(&self, line: &serde_json::Value) {
+    pub(crate) fn write(&self, line: &serde_json::Value) {
         if self.0.try_send(line.to_string()).is_err() {
             metrics::counter!("unum_audit_lines_lost_total").increment(1);
         }

@@ -9,7 +9,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Periodically renews the replica's certificate when it is due. If renewal keeps failing, the `certificate_ends` alarm
 /// is eventually raised.
-pub async fn run(certificates: Certificates) {
+pub(crate) async fn run(certificates: Certificates) {
     loop {
         let certificates = certificates.clone();
         match tokio::task::spawn_blocking(move || renew(&certificates)).await.map_err(|e| e.to_string()).flatten() {

@@ -32,7 +32,7 @@ const ATTEMPTS_PER_ADDRESS_PER_S: u32 = 20;
 
 /// Issues certificates on one replica.
 #[derive(Debug)]
-pub struct EnrolmentService {
+pub(crate) struct EnrolmentService {
     group: Group,
     audit: AuditLog,
     certificates: Option<Certificates>,
@@ -50,7 +50,7 @@ fn refused(invalid: Invalid) -> ProposeError {
 
 impl EnrolmentService {
     /// Creates the service. `certificates` is `None` if authentication is disabled.
-    pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
+    pub(crate) fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
         Self { group, audit, certificates, rates: RateLimiter::default() }
     }
 
@@ -60,7 +60,7 @@ impl EnrolmentService {
     }
 
     /// Creates an enrollment token for `whom`.
-    pub async fn create_token(
+    pub(crate) async fn create_token(
         &self,
         by: &Principal,
         whom: EnrollmentScope,
@@ -92,7 +92,7 @@ impl EnrolmentService {
     }
 
     /// Redeems a token for a first certificate. A retry with the same public key does not count as another use.
-    pub async fn enroll(
+    pub(crate) async fn enroll(
         &self,
         secret: &[u8],
         request: &CertificateRequest,
@@ -131,7 +131,7 @@ impl EnrolmentService {
 
     /// Renews a node's certificate. `made_at_us` is the issue time of the certificate that its agent presented, so
     /// revoking that one also revokes the new one.
-    pub async fn renew(
+    pub(crate) async fn renew(
         &self,
         who: &Principal,
         made_at_us: i64,

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use unum_catalog::State;
-pub use unum_catalog::rbac::password::{NATIVE, SHA2};
+pub(crate) use unum_catalog::rbac::password::{NATIVE, SHA2};
 use unum_catalog::rbac::password::{SALT_CHARS, Verifier};
 use unum_catalog::rbac::{Account, Kind};
 use unum_common::clock;
@@ -53,7 +53,7 @@ const KNOWN_MAX: usize = 10_000;
 
 /// Why a login failed.
 #[derive(Debug, thiserror::Error)]
-pub enum LogInError {
+pub(crate) enum LogInError {
     /// Authentication is disabled.
     #[error("authentication is disabled on this cluster; connect without a user and password")]
     NotNeeded,
@@ -94,7 +94,7 @@ struct VerifiedToken {
 
 /// Logs users in at one replica. Clones share it.
 #[derive(Debug, Clone)]
-pub struct LogInService(Arc<Inner>);
+pub(crate) struct LogInService(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -113,7 +113,7 @@ struct Inner {
 
 impl LogInService {
     /// Creates the service. `certificates` is `None` if authentication is disabled.
-    pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
+    pub(crate) fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
         let (rates, places) = (RateLimiter::default(), Semaphore::new(CONCURRENT_CHECKS_MAX));
         let (known, remembered, repeated) = (Mutex::default(), Mutex::default(), RepeatedLogins::default());
         let logouts = Logouts::default();
@@ -121,12 +121,17 @@ impl LogInService {
     }
 
     /// Whether authentication is enabled.
-    pub fn is_needed(&self) -> bool {
+    pub(crate) fn is_needed(&self) -> bool {
         self.0.certificates.is_some()
     }
 
     /// Verifies a password and returns a token with its lifetime.
-    pub async fn log_in(&self, user: &str, password: String, address: &str) -> Result<(String, Duration), LogInError> {
+    pub(crate) async fn log_in(
+        &self,
+        user: &str,
+        password: String,
+        address: &str,
+    ) -> Result<(String, Duration), LogInError> {
         let claims = self.verify_password(user, password, address).await?;
         let token = self.0.certificates.as_ref().and_then(|certificates| certificates.vouch(&claims));
         Ok((token.ok_or(LogInError::NotNeeded)?, VALID))
@@ -142,7 +147,12 @@ impl LogInService {
     }
 
     /// Authenticates a user for the lifetime of a connection.
-    pub async fn log_in_here(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
+    pub(crate) async fn log_in_here(
+        &self,
+        user: &str,
+        password: String,
+        address: &str,
+    ) -> Result<Principal, LogInError> {
         let (this, remembered) = (&self.0, mysql_scramble::remembered(&password));
         let claims = tokio::time::timeout(TIMEOUT, this.claims(user, password, address));
         let Claims { user, since, .. } =
@@ -152,7 +162,12 @@ impl LogInService {
     }
 
     /// Authenticates a client that sends its password with every request. Successful checks are cached.
-    pub async fn log_in_again(&self, user: &str, password: String, address: &str) -> Result<Principal, LogInError> {
+    pub(crate) async fn log_in_again(
+        &self,
+        user: &str,
+        password: String,
+        address: &str,
+    ) -> Result<Principal, LogInError> {
         let (this, attempt) = (&self.0, Attempt::new(user, &network_of(address), &password));
         if let Some(who) = this.verified_before(user, &attempt) {
             return Ok(who);
@@ -173,7 +188,7 @@ impl LogInService {
     }
 
     /// Authenticates by MySQL challenge-response. Returns `None` if the client must send the password itself.
-    pub async fn log_in_scrambled(
+    pub(crate) async fn log_in_scrambled(
         &self,
         user: &str,
         scramble: Scramble<'_>,
@@ -199,7 +214,7 @@ impl LogInService {
     }
 
     /// Returns the user's MySQL authentication plugin, or the default for an unknown user.
-    pub async fn method(&self, user: &str) -> Result<&'static str, LogInError> {
+    pub(crate) async fn method(&self, user: &str) -> Result<&'static str, LogInError> {
         let (state, _) = self.0.accounts().await;
         let password = account(&state, user).and_then(|(_, account)| account.password.as_ref());
         Ok(password.map_or(SHA2, Verifier::method))
@@ -209,7 +224,7 @@ impl LogInService {
     ///
     /// # Errors
     /// If the token is invalid or has expired.
-    pub fn verify_token(&self, token: &str) -> Result<Principal, String> {
+    pub(crate) fn verify_token(&self, token: &str) -> Result<Principal, String> {
         let this = &self.0;
         let known = this.known.lock().get(token).cloned();
         let VerifiedToken { claims, signers, session } = match (known, &this.certificates) {

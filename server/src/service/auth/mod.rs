@@ -2,8 +2,8 @@
 //!
 //! Accounts and privileges are defined in `unum_catalog::rbac`.
 
-pub mod certificate_renewal;
-pub mod enrollment;
-pub mod login;
-pub mod mysql_scramble;
-pub mod principal;
+pub(crate) mod certificate_renewal;
+pub(crate) mod enrollment;
+pub(crate) mod login;
+pub(crate) mod mysql_scramble;
+pub(crate) mod principal;

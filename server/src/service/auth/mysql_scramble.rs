@@ -9,11 +9,11 @@ use sha2::Sha256;
 use unum_catalog::rbac::password::is_same;
 
 /// Bytes of a salt.
-pub const SALT_BYTES: usize = 20;
+pub(crate) const SALT_BYTES: usize = 20;
 
 /// A MySQL authentication challenge and its response.
 #[derive(Debug, Clone, Copy)]
-pub struct Scramble<'a> {
+pub(crate) struct Scramble<'a> {
     /// The server's challenge.
     pub salt: &'a [u8; SALT_BYTES],
     /// The client's response.
@@ -21,19 +21,19 @@ pub struct Scramble<'a> {
 }
 
 /// Returns the digest that `caching_sha2_password` caches for a verified password.
-pub fn remembered(password: &str) -> [u8; 32] {
+pub(crate) fn remembered(password: &str) -> [u8; 32] {
     Sha256::digest(Sha256::digest(password)).into()
 }
 
 impl Scramble<'_> {
     /// Verifies a `caching_sha2_password` response against the cached digest.
-    pub fn is_of_sha2(&self, remembered: &[u8; 32]) -> bool {
+    pub(crate) fn is_of_sha2(&self, remembered: &[u8; 32]) -> bool {
         let mask = Sha256::digest([remembered.as_slice(), self.salt].concat());
         self.unmasked(&mask).is_some_and(|inner| is_same(&Sha256::digest(inner), remembered))
     }
 
     /// Verifies a `mysql_native_password` response against the stored hash.
-    pub fn is_of_native(&self, known: &[u8; 20]) -> bool {
+    pub(crate) fn is_of_native(&self, known: &[u8; 20]) -> bool {
         let mask = Sha1::digest([self.salt.as_slice(), known].concat());
         self.unmasked(&mask).is_some_and(|inner| is_same(&Sha1::digest(inner), known))
     }

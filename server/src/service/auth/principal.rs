@@ -13,7 +13,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The client that made a request.
 #[derive(Debug, Clone)]
-pub struct Requester {
+pub(crate) struct Requester {
     /// The authenticated identity.
     pub who: Principal,
     /// The client's address.
@@ -27,7 +27,7 @@ impl Requester {
     ///
     /// # Errors
     /// When there is no such user.
-    pub fn rights(&self, state: &State, active: &ActiveRoles) -> Result<Rights, Denied> {
+    pub(crate) fn rights(&self, state: &State, active: &ActiveRoles) -> Result<Rights, Denied> {
         state.rights(&self.who, active)
     }
 }
@@ -52,7 +52,7 @@ impl From<AuthorizationError> for ProposeError {
 
 /// Runs an authorization check against the current grants. Without quorum, permission in the local state is enough, so
 /// that queries can still be killed. A local denial is not final, because a lagging replica may not know the user yet.
-pub async fn granted<T>(
+pub(crate) async fn granted<T>(
     group: &Group,
     who: &Principal,
     says: impl Fn(&State) -> Result<T, Denied>,
@@ -76,7 +76,7 @@ pub async fn granted<T>(
 ///
 /// # Errors
 /// If permission is denied, or if this replica cannot tell because its grants may be stale.
-pub async fn speaks_for(group: &Group, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
+pub(crate) async fn speaks_for(group: &Group, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
     let says = |state: &State| state.rights(who, &ActiveRoles::All)?.speaks_for(node);
     // Pushes are frequent, so only a denial is rechecked against fresh state, in case the grant is recent.
     if *who == Principal::Anybody || says(&group.state_reader().newest()).is_ok() {

@@ -12,7 +12,7 @@
 
 #[cfg(test)]
 pub(crate) mod compatibility;
-pub mod raft_status;
+pub(crate) mod raft_status;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -28,7 +28,7 @@ use unum_proto::schemas;
 use super::audit;
 
 /// Parses the replica ID from a node name such as `unum_1`, with or without the type prefix.
-pub fn replica_named(node: &str) -> Option<ReplicaId> {
+pub(crate) fn replica_named(node: &str) -> Option<ReplicaId> {
     let id = node.strip_prefix(REPLICA_TYPE).and_then(|rest| rest.strip_prefix('/')).unwrap_or(node);
     id.strip_prefix(REPLICA_TYPE)?.strip_prefix('_')?.parse::<u64>().ok().map(Into::into)
 }
@@ -107,7 +107,7 @@ pub fn comment(table: &str, column: &str) -> Option<&'static str> {
 }
 
 /// Whether a table or column is kept even when unused, because its publishers would recreate it.
-pub fn is_permanent(table: &TableName, column: Option<&ColumnName>) -> bool {
+pub(crate) fn is_permanent(table: &TableName, column: Option<&ColumnName>) -> bool {
     let current = current_columns(table.as_str());
     column.is_some_and(|column| current.iter().any(|(name, ..)| *name == column.as_str()))
         || TABLES.get(table.as_str()).is_some_and(|own| match column {
@@ -263,11 +263,7 @@ mod tests {
     fn other_columns_and_wider_types_are_refused() {
         for (column, value, part) in [
             ("speed", Value::Int64(1), "load has no column speed; use its columns (device_type"),
-            (
-                "value",
-                Value::Bytes(vec![1]),
-                "load.value is TEXT, but this push has Bytes([1]) of type BLOB",
-            ),
+            ("value", Value::Bytes(vec![1]), "load.value is TEXT, but this push has Bytes([1]) of type BLOB"),
         ] {
             let of = value.data_type().unwrap();
             let push = conformed("load", vec![(column, of, "")].leak(), vec![value]);

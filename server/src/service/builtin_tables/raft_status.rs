@@ -28,6 +28,6 @@ typed_rows! {
 }
 
 /// The table as of now.
-pub fn table(group: &Group) -> Result<TableSnapshot, Invalid> {
+pub(crate) fn table(group: &Group) -> Result<TableSnapshot, Invalid> {
     Ok(Table::new("raft_status", COLUMNS)?.row(row(group)).snapshot())
 }

@@ -24,7 +24,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves administrators on one replica.
 #[derive(Debug, Clone)]
-pub struct AdminService {
+pub(crate) struct AdminService {
     group: Group,
     audit: AuditLog,
     /// The latest peer probes, from which status replies list the other replicas' endpoints.
@@ -33,12 +33,12 @@ pub struct AdminService {
 
 impl AdminService {
     /// Creates the service for the local replica.
-    pub fn new(group: Group, audit: AuditLog) -> Self {
+    pub(crate) fn new(group: Group, audit: AuditLog) -> Self {
         Self { group, audit, peers: PeerMonitor::default() }
     }
 
     /// Returns the local view of the cluster without contacting peers.
-    pub fn status(&self) -> ReplicaStatus {
+    pub(crate) fn status(&self) -> ReplicaStatus {
         let members = self.group.members();
         let state = self.group.state_reader().newest();
         let member = |member: unum_raft::Member| MemberStatus {
@@ -60,7 +60,7 @@ impl AdminService {
     }
 
     /// Applies and audits a change, forwarding it to the leader if necessary. Returns a description of the result.
-    pub async fn change(&self, request: ChangeRequest, address: String) -> Result<String, ProposeError> {
+    pub(crate) async fn change(&self, request: ChangeRequest, address: String) -> Result<String, ProposeError> {
         let is_first = !request.forwarded;
         let (user, statement) = (request.user.clone(), request.change.to_string());
         let pending = is_first.then(|| self.audit.begin(user, address.clone(), statement));
@@ -77,7 +77,7 @@ impl AdminService {
 
 impl AdminService {
     /// Audits a backup request, since a backup exposes all data.
-    pub fn audit_backup(&self, user: String, address: String, refused: Option<String>) {
+    pub(crate) fn audit_backup(&self, user: String, address: String, refused: Option<String>) {
         self.audit_read(user, address, "backup save".to_owned(), refused);
     }
 
@@ -90,7 +90,7 @@ impl AdminService {
 
 /// Applies a membership or catalog change, forwarding it to the leader if necessary, and describes the result. `roles`
 /// are the requester's active roles.
-pub async fn change(
+pub(crate) async fn change(
     group: &Group,
     request: ChangeRequest,
     address: &str,

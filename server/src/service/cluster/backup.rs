@@ -27,7 +27,7 @@ const PIECE_BYTES: usize = 256 * 1024;
 
 /// Why a backup failed.
 #[derive(Debug, thiserror::Error)]
-pub enum BackupError {
+pub(crate) enum BackupError {
     /// The replica cannot confirm that its state is current.
     #[error("{0}; use `unum backup save --stale` to back up this replica's local state")]
     Barrier(BarrierError),
@@ -47,33 +47,23 @@ pub enum BackupError {
 
 /// Makes backups of one replica's catalog.
 #[derive(Debug, Clone)]
-pub struct BackupService {
+pub(crate) struct BackupService {
     group: Group,
     /// The directory for anonymous temporary files.
     scratch: PathBuf,
     places: Arc<Semaphore>,
-    history: Option<HistoryService>,
+    history: HistoryService,
 }
 
 impl BackupService {
     /// Creates a service that keeps its temporary files in `scratch`.
-    pub fn new(group: Group, scratch: PathBuf) -> Self {
-        Self { group, scratch, places: Arc::new(Semaphore::new(CONCURRENT_BACKUPS_MAX)), history: None }
-    }
-
-    /// Allows backups that include the history files.
-    pub fn with_history(self, history: HistoryService) -> Self {
-        Self { history: Some(history), ..self }
+    pub(crate) fn new(group: Group, scratch: PathBuf, history: HistoryService) -> Self {
+        Self { group, scratch, places: Arc::new(Semaphore::new(CONCURRENT_BACKUPS_MAX)), history }
     }
 
     /// Backs up the catalog at one revision, which includes all acknowledged writes unless `stale` is set. Permission
     /// to back up gives access to all data.
-    pub async fn take(&self, stale: bool, by: &Principal) -> Result<Backup, BackupError> {
-        self.take_with(stale, false, by).await
-    }
-
-    /// [`Self::take`], optionally with the history files.
-    pub async fn take_with(&self, stale: bool, with_history: bool, by: &Principal) -> Result<Backup, BackupError> {
+    pub(crate) async fn take(&self, stale: bool, with_history: bool, by: &Principal) -> Result<Backup, BackupError> {
         let may =
             |state: &State| state.rights(by, &ActiveRoles::All)?.authorize(&Privilege::Backup, "back up the catalog");
         granted(&self.group, by, may).await.map_err(|ungranted| match ungranted {
@@ -88,12 +78,9 @@ impl BackupService {
                 state.map_err(BackupError::Barrier)?
             }
         };
-        // Without samples, the backup keeps the format that earlier releases read.
         let archive = match with_history && state.history().latest().is_some() {
             true => {
-                let unavailable = || BackupError::History("this service has no history store".into());
-                let history = self.history.as_ref().ok_or_else(unavailable)?;
-                let archive = history.archive(&state, Instant::now() + BARRIER_TIMEOUT).await;
+                let archive = self.history.archive(&state, Instant::now() + BARRIER_TIMEOUT).await;
                 Some(archive.map_err(BackupError::History)?)
             }
             false => None,
@@ -124,7 +111,7 @@ enum Source {
 
 /// A backup being streamed.
 #[derive(Debug)]
-pub struct Backup {
+pub(crate) struct Backup {
     header: Header,
     source: Source,
     /// The history files, which follow the catalog.
@@ -135,7 +122,7 @@ pub struct Backup {
 
 impl Backup {
     /// The metadata that identifies the backup.
-    pub fn header(&self) -> &Header {
+    pub(crate) fn header(&self) -> &Header {
         &self.header
     }
 
@@ -143,7 +130,7 @@ impl Backup {
     ///
     /// # Errors
     /// If that file cannot be written or read.
-    pub async fn next(&mut self) -> std::io::Result<Option<Vec<u8>>> {
+    pub(crate) async fn next(&mut self) -> std::io::Result<Option<Vec<u8>>> {
         if let Source::State(state, scratch) = &self.source {
             let (state, scratch, place) = (Arc::clone(state), scratch.clone(), Arc::clone(&self.place));
             let written = tokio::task::spawn_blocking(move || {

@@ -65,13 +65,17 @@ impl Floor {
 
     async fn try_raise(&self, target: FeatureLevel) -> Result<Result<(), Invalid>, ProposeError> {
         // This replica may only lag behind a cluster that has reached the level.
-        if self.initial_level.is_none() && committed_level(&self.group).await? < target {
+        if committed_level(&self.group).await? >= target {
+            return Ok(Ok(()));
+        }
+        if self.initial_level.is_none() {
             match quorum_supports_floor(&member_versions(&self.group).await) {
                 Ok(true) => {}
                 Ok(false) => return Err(ProposeError::Unavailable("too few voters report their versions".into())),
                 Err(refusal) => return Ok(Err(refusal)),
             }
         }
+        tracing::info!(feature_level = target.get(), "raising the feature level");
         raise_to(&self.group, target).await.map(Ok)
     }
 

@@ -36,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why bootstrap failed.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// A permanent failure: retrying will not help.
     #[error("{0}")]
     Refused(String),
@@ -47,7 +47,7 @@ pub enum Error {
 
 /// The cluster that this replica has bootstrapped or joined.
 #[derive(Debug, Clone)]
-pub struct Group {
+pub(crate) struct Group {
     /// The ID chosen at bootstrap.
     pub cluster_id: ClusterId,
     /// The initial voters if this replica bootstraps the cluster, otherwise empty.
@@ -61,7 +61,7 @@ pub struct Group {
 
 /// An initial member waiting for bootstrap.
 #[derive(Debug, Clone)]
-pub struct InitialMember(Arc<Waiting>);
+pub(crate) struct InitialMember(Arc<Waiting>);
 
 #[derive(Debug)]
 struct Waiting {
@@ -85,7 +85,7 @@ enum Found {
 
 impl InitialMember {
     /// Creates the bootstrap state of `me`, which must be in `founders`.
-    pub fn new(me: ReplicaId, founders: BTreeMap<ReplicaId, String>, others: BootstrapClient) -> Self {
+    pub(crate) fn new(me: ReplicaId, founders: BTreeMap<ReplicaId, String>, others: BootstrapClient) -> Self {
         Self(Arc::new(Waiting {
             me,
             founders,
@@ -97,12 +97,12 @@ impl InitialMember {
     }
 
     /// The local replica's ID.
-    pub fn replica(&self) -> ReplicaId {
+    pub(crate) fn replica(&self) -> ReplicaId {
         self.0.me
     }
 
     /// The error message for requests that arrive before bootstrap.
-    pub fn waiting_message(&self) -> String {
+    pub(crate) fn waiting_message(&self) -> String {
         let founders = listed(self.0.founders.keys());
         format!(
             "replica {} is waiting: the cluster of {founders} is not bootstrapped yet; run `unum init` once",
@@ -111,7 +111,7 @@ impl InitialMember {
     }
 
     /// The status to report while waiting for bootstrap.
-    pub fn status(&self) -> ReplicaStatus {
+    pub(crate) fn status(&self) -> ReplicaStatus {
         let founder =
             |(id, addr): (&ReplicaId, &String)| MemberStatus { id: *id, addr: addr.clone(), role: "founder".into() };
         ReplicaStatus {
@@ -134,7 +134,7 @@ impl InitialMember {
     ///
     /// # Errors
     /// If the cluster exists, the initial member lists differ, or too few members are reachable.
-    pub async fn init(&self) -> Result<String, Error> {
+    pub(crate) async fn init(&self) -> Result<String, Error> {
         let _one_at_a_time = self.0.founds.lock().await;
         let began = Instant::now();
         self.promise(self.0.me)?;
@@ -192,7 +192,7 @@ impl InitialMember {
     ///
     /// # Errors
     /// When it cannot take part.
-    pub async fn asked(&self, founding: BootstrapRequest) -> Result<(), Error> {
+    pub(crate) async fn asked(&self, founding: BootstrapRequest) -> Result<(), Error> {
         let (me, by) = (self.0.me, founding.by);
         if founding.founders != self.0.founders {
             let known = |founders: &BTreeMap<ReplicaId, String>| {
@@ -225,7 +225,7 @@ impl InitialMember {
     ///
     /// # Errors
     /// If a cluster was bootstrapped without this replica.
-    pub async fn group(&self) -> Result<Group, Error> {
+    pub(crate) async fn group(&self) -> Result<Group, Error> {
         let mut found = self.0.found.subscribe();
         let told = async {
             let told = found.wait_for(|found| matches!(found, Found::Group(_))).await.ok().map(|found| found.clone());
@@ -244,7 +244,7 @@ impl InitialMember {
 
     /// Marks the cluster as persisted, which is final. The bootstrapping replica then notifies the others, so that they
     /// need not poll.
-    pub async fn kept(&self, group: &Group) {
+    pub(crate) async fn kept(&self, group: &Group) {
         self.0.found.send_replace(Found::Kept(group.cluster_id));
         if !group.founders.is_empty() {
             let founding = self.founding(group.cluster_id, true);
@@ -260,7 +260,7 @@ impl InitialMember {
     ///
     /// # Errors
     /// When one of them is in another cluster.
-    pub async fn check_members_can_join(&self, own: ClusterId) -> Result<(), Error> {
+    pub(crate) async fn check_members_can_join(&self, own: ClusterId) -> Result<(), Error> {
         let asked = self.others().map(|to| self.0.others.status(to.addr, RESPONSE_TIMEOUT));
         for status in join_all(asked).await.into_iter().filter_map(Result::ok) {
             if let Some(other) = status.cluster_id.filter(|other| *other != own) {

@@ -1,9 +1,9 @@
 //! Cluster administration: bootstrap, membership changes, backup, rolling upgrades and peer monitoring.
 
-pub mod admin;
-pub mod backup;
+pub(crate) mod admin;
+pub(crate) mod backup;
 pub(crate) mod floor;
-pub mod init;
-pub mod peer_monitor;
+pub(crate) mod init;
+pub(crate) mod peer_monitor;
 pub(crate) mod remote_clock;
-pub mod upgrade;
+pub(crate) mod upgrade;

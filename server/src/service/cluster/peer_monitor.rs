@@ -37,7 +37,7 @@ pub(crate) fn slowest_clock_us() -> i64 {
 
 /// What a replica adds to its status replies.
 #[derive(Debug, Clone, Default)]
-pub struct Advertised {
+pub(crate) struct Advertised {
     /// The address on which it listens for clients.
     pub listen: String,
     /// The client addresses of the members.
@@ -48,12 +48,7 @@ pub struct Advertised {
 
 /// The latest results of the probes. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct PeerMonitor(Arc<Mutex<Shared>>);
-
-// These impls are part of the released API. They hold because each update is a single assignment, so a panic leaves no
-// partial state.
-impl std::panic::UnwindSafe for PeerMonitor {}
-impl std::panic::RefUnwindSafe for PeerMonitor {}
+pub(crate) struct PeerMonitor(Arc<Mutex<Shared>>);
 
 /// Whether each of a replica's alert destinations accepts deliveries, by destination ID.
 pub(crate) type Destinations = BTreeMap<u64, bool>;
@@ -83,7 +78,7 @@ pub(crate) struct Peer {
 
 impl PeerMonitor {
     /// The latest results.
-    pub fn advertised(&self) -> Advertised {
+    pub(crate) fn advertised(&self) -> Advertised {
         self.0.lock().advertised.clone()
     }
 
@@ -108,7 +103,13 @@ impl PeerMonitor {
     }
 
     /// Runs as long as the replica, and maintains the `peer_latency` and `no_signer` alarms.
-    pub async fn run(self, group: Group, listen: SocketAddr, heartbeat: Duration, certificates: Option<Certificates>) {
+    pub(crate) async fn run(
+        self,
+        group: Group,
+        listen: SocketAddr,
+        heartbeat: Duration,
+        certificates: Option<Certificates>,
+    ) {
         let mut peers = BTreeMap::<ReplicaId, Peer>::new();
         loop {
             let members = group.members().members;
@@ -143,7 +144,6 @@ async fn probe(group: &Group, member: &Member, mut peer: Peer) -> (ReplicaId, Pe
         Ok(status) => {
             peer.round_trips.rotate_right(1);
             peer.round_trips[0] = started.elapsed();
-            // Version 0.1.0 reports no address.
             (peer.listen, peer.cannot_sign) = (status.listen.parse().ok(), status.cannot_sign);
             peer.is_reachable = true;
             peer.queue_delay = Duration::from_millis(status.queue_delay_ms.into());

@@ -26,24 +26,29 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves the upgrade commands on one replica.
 #[derive(Debug, Clone)]
-pub struct UpgradeService {
+pub(crate) struct UpgradeService {
     group: Group,
     audit: AuditLog,
 }
 
 impl UpgradeService {
-    pub fn new(group: Group, audit: AuditLog) -> Self {
+    pub(crate) fn new(group: Group, audit: AuditLog) -> Self {
         Self { group, audit }
     }
 
     /// The committed feature level and the binary of every member.
-    pub async fn status(&self, who: &Principal) -> Result<UpgradeStatus, ProposeError> {
+    pub(crate) async fn status(&self, who: &Principal) -> Result<UpgradeStatus, ProposeError> {
         granted(&self.group, who, |state| state.rights(who, &ActiveRoles::All)).await?;
         self.probe().await
     }
 
     /// Raises the level to the newest that this build supports, if every member supports it.
-    pub async fn finalize(&self, who: &Principal, user: String, address: String) -> Result<FeatureLevel, ProposeError> {
+    pub(crate) async fn finalize(
+        &self,
+        who: &Principal,
+        user: String,
+        address: String,
+    ) -> Result<FeatureLevel, ProposeError> {
         let pending = self.audit.begin(user, address, "upgrade finalize".to_owned());
         let result = self.check_and_raise(who).await;
         pending.commit(&self.group, &result).await;

@@ -14,7 +14,6 @@ use unum_catalog::State;
 use unum_catalog::history::History;
 use unum_history::derived::DerivedFile;
 use unum_history::{PinnedUnit, Store};
-use unum_proto::model::FeatureLevel;
 use unum_sdk::backup::HISTORY_MAGIC;
 use unum_sql::increases::{irreplaceable_files, is_valid};
 
@@ -36,7 +35,7 @@ enum File {
 
 /// The files of a backup in progress. They stay on disk until they have been read.
 #[derive(Debug)]
-pub struct Archive {
+pub(crate) struct Archive {
     files: VecDeque<File>,
     /// The read position in the first file.
     offset: u64,
@@ -47,7 +46,7 @@ impl HistoryService {
     ///
     /// # Errors
     /// When this replica lacks some of them.
-    pub async fn archive(&self, state: &State, deadline: Instant) -> Result<Archive, String> {
+    pub(crate) async fn archive(&self, state: &State, deadline: Instant) -> Result<Archive, String> {
         self.wait_for_writes(state.revision, deadline).await;
         let history = state.history().clone();
         let has_totals = !history.summarized_blocks().is_empty();
@@ -77,7 +76,7 @@ impl HistoryService {
 
 impl Archive {
     /// The archive header that precedes a catalog of this size.
-    pub fn prefix(catalog_bytes: u64) -> Vec<u8> {
+    pub(crate) fn prefix(catalog_bytes: u64) -> Vec<u8> {
         [*HISTORY_MAGIC, catalog_bytes.to_le_bytes()].concat()
     }
 
@@ -85,7 +84,7 @@ impl Archive {
     ///
     /// # Errors
     /// When a file cannot be read or is corrupt.
-    pub async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
+    pub(crate) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         let Some(file) = self.files.front().cloned() else { return Ok(None) };
         let offset = self.offset;
         let (bytes, mark) = match &file {
@@ -111,7 +110,7 @@ impl Archive {
 ///
 /// # Errors
 /// When `data` cannot be read.
-pub fn catalog_of(data: &mut impl Read) -> io::Result<impl Read> {
+pub(crate) fn catalog_of(data: &mut impl Read) -> io::Result<impl Read> {
     let mut start = Vec::new();
     data.by_ref().take(HISTORY_MAGIC.len() as u64).read_to_end(&mut start)?;
     if start != HISTORY_MAGIC {
@@ -125,7 +124,7 @@ pub fn catalog_of(data: &mut impl Read) -> io::Result<impl Read> {
 ///
 /// # Errors
 /// When a file is damaged, does not match the index or cannot be written.
-pub fn restore(data: &mut impl Read, store: &Store, history: &History) -> io::Result<()> {
+pub(crate) fn restore(data: &mut impl Read, store: &Store, history: &History) -> io::Result<()> {
     while let Some(length) = next_length(data)? {
         let bytes = length & !TOTALS_BIT;
         let installed = if length & TOTALS_BIT == 0 {
@@ -155,7 +154,7 @@ fn copy_part(mut part: impl Read, mut write: impl FnMut(&[u8]) -> Result<(), unu
 ///
 /// # Errors
 /// When a file cannot be read or written for another reason.
-pub fn copy(from: &Store, to: &Store, history: &History) -> Result<(), unum_history::Error> {
+pub(crate) fn copy(from: &Store, to: &Store, history: &History) -> Result<(), unum_history::Error> {
     let copy_file = |file: &PinnedUnit| {
         let bytes = file.info().bytes;
         let mut download = to.receive(bytes)?;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::history::History;
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::history_step::Kind as Step;
 
 use super::HistoryService;

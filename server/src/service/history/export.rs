@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use unum_catalog::State;
 use unum_catalog::history::{History, block_of};
 use unum_catalog::rbac::{ActiveRoles, Denied, Privilege};
-use unum_proto::model::{FeatureLevel, Principal};
+use unum_proto::model::Principal;
 use unum_raft::BarrierError;
 
 use super::{Error, HistoryService};

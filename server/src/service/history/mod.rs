@@ -15,7 +15,7 @@
 //! - `export`: the history as plain Parquet files.
 //! - `removal`: keeps a membership change from removing the only copy of a sample or its totals.
 
-pub mod archive;
+pub(crate) mod archive;
 mod backfill;
 mod budget;
 mod derived;
@@ -48,13 +48,13 @@ use unum_proto::stored::SampleRange;
 use unum_proto::stored::history_step::Kind as Step;
 use unum_raft::Group;
 
-pub use self::removal::check_removal;
-pub use self::transfer::BLOCKS_PER_LIST_MAX;
+pub(crate) use self::removal::check_removal;
+pub(crate) use self::transfer::BLOCKS_PER_LIST_MAX;
 use super::proposal::try_commit;
 
 /// One replica's history. Clones share it.
 #[derive(Debug, Clone)]
-pub struct HistoryService {
+pub(crate) struct HistoryService {
     group: Group,
     store: Store,
     disk: DiskSpace,
@@ -78,7 +78,7 @@ pub struct HistoryService {
 
 /// A failed operation on the history files.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub(crate) enum Error {
     /// The files are missing, corrupt or cannot be written.
     #[error(transparent)]
     Store(#[from] unum_history::Error),
@@ -98,7 +98,7 @@ impl HistoryService {
     ///
     /// # Errors
     /// When the directory cannot be accessed, or a file has an unsupported format.
-    pub async fn open(
+    pub(crate) async fn open(
         group: Group,
         data_dir: &Path,
         key: Option<StoreKey>,
@@ -127,7 +127,7 @@ impl HistoryService {
     }
 
     /// Starts the tasks, which run as long as the replica.
-    pub fn start(&self, tasks: &TaskGroup) {
+    pub(crate) fn start(&self, tasks: &TaskGroup) {
         tasks.spawn("history sampler", sampler::run(self.clone()));
         tasks.spawn("history writer", writer::run(self.clone()));
         tasks.spawn("history upkeep", upkeep::run(self.clone()));
@@ -140,12 +140,12 @@ impl HistoryService {
     }
 
     /// This replica's files.
-    pub fn store(&self) -> &Store {
+    pub(crate) fn store(&self) -> &Store {
         &self.store
     }
 
     /// Returns once the samples up to `revision` are written or skipped, or at the deadline.
-    pub async fn wait_for_writes(&self, revision: u64, deadline: Instant) {
+    pub(crate) async fn wait_for_writes(&self, revision: u64, deadline: Instant) {
         // Reading a sample that is still pending fails with a retryable error.
         let _ = timeout_at(deadline, self.group.pending_samples().wait_through(revision)).await;
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use unum_catalog::history::{History, block_of};
 use unum_common::ticker;
 use unum_history::Store;
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::history_step::Kind as Step;
 
 use super::transfer::Files;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::timeout;
 use unum_catalog::history::{History, samples_of};
-use unum_proto::model::{FeatureLevel, ReplicaId};
+use unum_proto::model::ReplicaId;
 use unum_raft::transport::Destination;
 use unum_raft::{Group, Member};
 
@@ -19,7 +19,7 @@ const LIST_TIMEOUT: Duration = Duration::from_millis(500);
 ///
 /// # Errors
 /// Names a sample that would be lost.
-pub async fn check_removal(group: &Group, leaving: ReplicaId) -> Result<(), String> {
+pub(crate) async fn check_removal(group: &Group, leaving: ReplicaId) -> Result<(), String> {
     let history = group.state_reader().newest().history().clone();
     let (own, others): (Vec<_>, Vec<_>) = group.members().members.into_iter().partition(|member| member.id == leaving);
     let Some(own) = own.first() else { return Ok(()) };

@@ -10,7 +10,6 @@ use unum_catalog::State;
 use unum_catalog::history::History;
 use unum_catalog::pushed_rows;
 use unum_common::{clock, ticker};
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::history_step::Kind as Step;
 
 use super::HistoryService;

@@ -101,7 +101,7 @@ async fn copy_missing(service: &HistoryService, history: &History) {
     report(false);
 }
 
-/// The files of the other members that answer. Those of version 0.4.0 do not.
+/// The files of the other members that answer.
 async fn survey(service: &HistoryService) -> Vec<(Member, TotalsFile)> {
     let list = async |member: Member| {
         let files =

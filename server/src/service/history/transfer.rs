@@ -15,7 +15,7 @@ use super::upkeep::matches_index;
 use super::{Error, HistoryService};
 
 /// The maximum number of blocks in one request for a member's file list.
-pub const BLOCKS_PER_LIST_MAX: usize = 64;
+pub(crate) const BLOCKS_PER_LIST_MAX: usize = 64;
 
 /// The maximum number of file bytes in one reply.
 const PART_BYTES_MAX: usize = 1024 * 1024;
@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl HistoryService {
     /// This replica's intact files of some blocks.
-    pub fn inventory(&self, blocks: &[u64]) -> Inventory {
+    pub(crate) fn inventory(&self, blocks: &[u64]) -> Inventory {
         // Read this before listing the files. A sample up to this ID that is not listed will then never be written by
         // this replica.
         let settled_through = self.settled_through();
@@ -42,7 +42,7 @@ impl HistoryService {
     ///
     /// # Errors
     /// When the file is corrupt, or has been replaced or deleted.
-    pub async fn read(&self, file: &HistoryFile, offset: u64) -> Result<Vec<u8>, Error> {
+    pub(crate) async fn read(&self, file: &HistoryFile, offset: u64) -> Result<Vec<u8>, Error> {
         let (unit, digest) = (if file.is_block { Unit::Block(file.id) } else { Unit::Sample(file.id) }, file.digest);
         self.blocking(move |store| store.read_unit(unit, digest, offset, PART_BYTES_MAX)).await
     }

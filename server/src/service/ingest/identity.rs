@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use unum_catalog::Proposal;
 use unum_common::clock;
-use unum_proto::model::{FeatureLevel, Principal, Push, PushRetry};
+use unum_proto::model::{Principal, Push, PushRetry};
 use unum_raft::Group;
 
 use super::outcome::not_written;

@@ -26,9 +26,9 @@ mod namesake;
 mod outcome;
 mod overload;
 mod queue;
-pub mod quota;
-pub mod registration;
-pub mod timestamps;
+pub(crate) mod quota;
+pub(crate) mod registration;
+pub(crate) mod timestamps;
 mod unchanged;
 pub(crate) mod upload;
 mod widening;
@@ -55,7 +55,7 @@ use unum_raft::{Group, Leader, ProposeError, Route};
 pub(crate) use self::delays::PushDelays;
 use self::gather::Gather;
 use self::linger::Linger;
-pub use self::outcome::Outcome;
+pub(crate) use self::outcome::Outcome;
 use self::outcome::{exhausted, not_written, unknown};
 pub(crate) use self::overload::ShedPushes;
 use self::queue::{BATCH_PUSHES, Queue, QueueSender, Ticket, Waiting};
@@ -93,7 +93,7 @@ enum Origin {
 
 /// Ingests pushes on one replica. Clones feed the same batches.
 #[derive(Debug, Clone)]
-pub struct IngestService {
+pub(crate) struct IngestService {
     group: Group,
     own: QueueSender,
     relayed: QueueSender,
@@ -109,7 +109,11 @@ pub struct IngestService {
 impl IngestService {
     /// Returns the service and its background loop, which the caller must run. The loop may share Raft's thread: it
     /// leaves large pushes to the runtime of this call.
-    pub fn new(group: Group, disk: DiskSpace, limits: Tunable<Limits>) -> (Self, impl Future<Output = ()> + Send) {
+    pub(crate) fn new(
+        group: Group,
+        disk: DiskSpace,
+        limits: Tunable<Limits>,
+    ) -> (Self, impl Future<Output = ()> + Send) {
         let shed = ShedPushes::default();
         let [(own, own_waiting), (relayed, relayed_waiting)] = queue::two(group.replica(), &shed);
         let (group_of_run, limits_of_run) = (group.clone(), limits.clone());
@@ -131,7 +135,7 @@ impl IngestService {
     }
 
     /// The feature level that this replica has applied.
-    pub fn feature_level(&self) -> FeatureLevel {
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
         self.group.state_reader().newest().level()
     }
 
@@ -151,7 +155,7 @@ impl IngestService {
     }
 
     /// The catalog quotas.
-    pub fn limits(&self) -> Tunable<Limits> {
+    pub(crate) fn limits(&self) -> Tunable<Limits> {
         self.limits.clone()
     }
 
@@ -159,7 +163,7 @@ impl IngestService {
     ///
     /// # Errors
     /// When the client may not push for that node, or this replica cannot tell.
-    pub async fn push_as(
+    pub(crate) async fn push_as(
         &self,
         who: &Principal,
         push: Result<DeltaPush, Invalid>,
@@ -194,7 +198,7 @@ impl IngestService {
     }
 
     /// Ingests a push without authorization. Frontends use [`Self::push_as`].
-    pub async fn push(&self, push: impl Into<DeltaPush>, address: &str) -> Outcome {
+    pub(crate) async fn push(&self, push: impl Into<DeltaPush>, address: &str) -> Outcome {
         let mut message = push.into();
         let DeltaPush { push, deltas, .. } = &mut message;
         self.limits.get().check_rates(&self.rates, &push.node.key, address)?;
@@ -268,7 +272,7 @@ impl IngestService {
     }
 
     /// Ingests pushes relayed by another replica. Only the leader accepts them, which limits relaying to one hop.
-    pub async fn relayed(&self, pushes: Vec<impl Into<DeltaPush>>) -> Result<Vec<Outcome>, ProposeError> {
+    pub(crate) async fn relayed(&self, pushes: Vec<impl Into<DeltaPush>>) -> Result<Vec<Outcome>, ProposeError> {
         self.group.require_leader()?;
         let mut pushes: Vec<DeltaPush> = pushes.into_iter().map(Into::into).collect();
         if planted(Bug::StampRelay) {

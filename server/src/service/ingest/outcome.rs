@@ -9,7 +9,7 @@ const RETRY_AFTER_MS: u32 = 50;
 const EXHAUSTED_RETRY_AFTER_MS: u32 = 500;
 
 /// The response to a push.
-pub type Outcome = Result<PushOutcome, PushRetry>;
+pub(crate) type Outcome = Result<PushOutcome, PushRetry>;
 
 /// The push was not written, and a prompt retry may succeed.
 pub(super) fn not_written(message: String) -> PushRetry {

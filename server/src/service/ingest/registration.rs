@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use unum_catalog::Proposal;
 use unum_common::clock;
 use unum_common::tunable::Tunable;
-use unum_proto::model::{FeatureLevel, NodeKey, NotRegistered, Principal, Registered, Registration};
+use unum_proto::model::{NodeKey, NotRegistered, Principal, Registered, Registration};
 use unum_raft::{Group, ProposeError};
 
 use crate::service::auth::principal::speaks_for;
@@ -25,14 +25,14 @@ const RIVAL_PAUSE_US: i64 = 10_000_000;
 
 /// Serves publishers on one replica.
 #[derive(Debug, Clone)]
-pub struct PublisherService {
+pub(crate) struct PublisherService {
     group: Group,
     limits: Tunable<Limits>,
 }
 
 impl PublisherService {
     /// Creates the service for the local replica.
-    pub fn new(group: Group, limits: Tunable<Limits>) -> Self {
+    pub(crate) fn new(group: Group, limits: Tunable<Limits>) -> Self {
         Self { group, limits }
     }
 
@@ -40,36 +40,35 @@ impl PublisherService {
     ///
     /// # Errors
     /// If permission is denied or cannot be checked.
-    pub async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
+    pub(crate) async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
         speaks_for(&self.group, who, node).await
     }
 
     /// Authorizes a client, then calls [`Self::register`].
-    pub async fn register_as(&self, who: &Principal, registration: Registration) -> Result<Registered, ProposeError> {
+    pub(crate) async fn register_as(
+        &self,
+        who: &Principal,
+        registration: Registration,
+    ) -> Result<Registered, ProposeError> {
         self.permit(who, &registration.node).await?;
         self.register(registration).await
     }
 
     /// Authorizes a client, then calls [`Self::release`].
-    pub async fn release_as(&self, who: &Principal, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
+    pub(crate) async fn release_as(&self, who: &Principal, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
         self.permit(who, &node).await?;
         self.release(node, epoch).await
     }
 
     /// Authorizes a client, then removes the node unless it has a later epoch. Returns whether it is removed.
-    pub(crate) async fn remove_as(
-        &self,
-        who: &Principal,
-        node: &NodeKey,
-        epoch: u64,
-    ) -> Result<bool, ProposeError> {
+    pub(crate) async fn remove_as(&self, who: &Principal, node: &NodeKey, epoch: u64) -> Result<bool, ProposeError> {
         self.permit(who, node).await?;
         check_node(&self.group, &node.to_string()).map_err(ProposeError::Refused)?;
         self.decided(Proposal::remove_own_node(clock::now_us(), node.clone(), epoch)).await
     }
 
     /// Acquires a node's lease for a publisher. Returns the epoch for its pushes, or the current holder.
-    pub async fn register(&self, registration: Registration) -> Result<Registered, ProposeError> {
+    pub(crate) async fn register(&self, registration: Registration) -> Result<Registered, ProposeError> {
         let now_us = clock::now_us();
         let refused = self.refused(&registration).map(NotRegistered::Held);
         if let Some(refused) = refused.or_else(|| self.reject_locally(&registration, now_us)) {
@@ -88,7 +87,7 @@ impl PublisherService {
     }
 
     /// Releases a lease. Returns false if another publisher now holds it.
-    pub async fn release(&self, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
+    pub(crate) async fn release(&self, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
         self.decided(Proposal::release(clock::now_us(), node, epoch)).await
     }
 

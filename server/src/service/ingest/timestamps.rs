@@ -10,7 +10,7 @@ use unum_proto::model::{DataType, Push, TableSnapshot, Value};
 const NOTES_MAX: usize = 16;
 
 /// Removes out-of-range timestamps from a push and returns warnings about them.
-pub fn without_impossible(push: &mut Push) -> Vec<String> {
+pub(crate) fn without_impossible(push: &mut Push) -> Vec<String> {
     let mut notes = Vec::new();
     let pushed = push.tables.iter_mut().map(|table| (&table.schema.name, &mut table.collected_at_us));
     let unchanged = push.unchanged.iter_mut().map(|unchanged| (&unchanged.table, &mut unchanged.collected_at_us));

@@ -44,7 +44,7 @@ fn size_limit(live_bytes: u64, spare_bytes: u64, last: Rewrite) -> u64 {
 }
 
 /// Compacts the store as needed until the replica stops. Up to `spare_bytes` of wasted space is tolerated.
-pub async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
+pub(crate) async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>) {
     let (mut last, mut last_rewrite) = (0, Rewrite::default());
     loop {
         let spare = spare_bytes.get();

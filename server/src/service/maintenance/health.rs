@@ -56,7 +56,7 @@ impl Pace {
 }
 
 /// Monitors the disk, catalog size and certificate expiry until the replica stops.
-pub async fn run(group: Group, disk: DiskSpace, limits: Tunable<Limits>, certificates: Option<Certificates>) {
+pub(crate) async fn run(group: Group, disk: DiskSpace, limits: Tunable<Limits>, certificates: Option<Certificates>) {
     let (mut pace, mut bad_for) = (Pace::default(), 0);
     let (mut transferred_at, mut failed_target) = (None::<Instant>, None);
     loop {

@@ -39,7 +39,7 @@ const RETURN_WINDOW: Duration = Duration::from_secs(1);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Marks inactive nodes stale or down while this replica leads. Runs until it stops.
-pub async fn run(group: Group, disk: DiskSpace) {
+pub(crate) async fn run(group: Group, disk: DiskSpace) {
     let mut watch = Watch::default();
     loop {
         ticker::next(POLL_INTERVAL).await;

@@ -20,7 +20,7 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const COLUMNS_PER_COMMAND_MAX: usize = 256;
 
 /// While this replica leads, restores the original types of widened columns. Runs until the replica stops.
-pub async fn run(group: Group, disk: DiskSpace) {
+pub(crate) async fn run(group: Group, disk: DiskSpace) {
     loop {
         ticker::next(INTERVAL).await;
         if !group.leads_with_majority() || disk.exhausted().is_some() {

@@ -10,7 +10,7 @@ use unum_catalog::{Node, NodeStatus, Proposal, State};
 use unum_common::disk::DiskSpace;
 use unum_common::tunable::Tunable;
 use unum_common::{clock, ticker};
-use unum_proto::model::{FeatureLevel, NodeKey, NodeName, Principal};
+use unum_proto::model::{NodeKey, NodeName, Principal};
 use unum_proto::stored::change::Kind;
 use unum_raft::{Group, ProposeError};
 
@@ -30,7 +30,7 @@ const EPHEMERAL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const NODES_MAX: usize = 256;
 
 /// While this replica leads, removes nodes that have been down for `after`. Zero disables removal.
-pub async fn run(group: Group, after: Tunable<Duration>) {
+pub(crate) async fn run(group: Group, after: Tunable<Duration>) {
     loop {
         let down_for = ticker::next_for_kept(&after).await;
         if !group.leads_with_majority() {
@@ -46,7 +46,7 @@ pub async fn run(group: Group, after: Tunable<Duration>) {
 
 /// While this replica leads, removes the nodes of former members once they stop pushing, so that configuration changes
 /// do not wait for them.
-pub async fn run_for_replicas(group: Group) {
+pub(crate) async fn run_for_replicas(group: Group) {
     loop {
         ticker::next(REPLICAS_POLL_INTERVAL).await;
         if !group.leads_with_majority() {
@@ -134,7 +134,7 @@ async fn remove(group: &Group, node: &NodeKey, what: &str) {
 ///
 /// # Errors
 /// If this replica is not the leader or cannot commit. Some nodes may already have been removed.
-pub async fn reap(
+pub(crate) async fn reap(
     group: &Group,
     by: &Principal,
     node_type: Option<&NodeName>,

@@ -22,7 +22,7 @@ const OBJECTS_MAX: usize = 256;
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// While this replica leads, drops tables and columns that have been unused for `kept`. Zero keeps them forever.
-pub async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
+pub(crate) async fn run(group: Group, disk: DiskSpace, kept: Tunable<Duration>) {
     loop {
         let keep = ticker::next_for_kept(&kept).await;
         if !group.leads_with_majority() || disk.exhausted().is_some() {

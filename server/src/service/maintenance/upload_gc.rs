@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Discards abandoned uploads while this replica leads. Runs until it stops.
-pub async fn run(group: Group) {
+pub(crate) async fn run(group: Group) {
     let mut watch = Watch::default();
     loop {
         ticker::next(POLL_INTERVAL).await;

@@ -6,7 +6,7 @@ use unum_catalog::change::{CatalogChange, Changed};
 use unum_catalog::rbac::{Denied, Rights};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
-use unum_proto::model::{FeatureLevel, ReplicaId, Who};
+use unum_proto::model::{ReplicaId, Who};
 use unum_proto::stored::change::Kind;
 use unum_raft::Group;
 
@@ -17,7 +17,7 @@ use crate::service::error::Error;
 
 /// Commits a statement's change, exactly once per change key, and returns a state that includes it. `force` skips the
 /// quorum check of a revocation.
-pub async fn make(
+pub(crate) async fn make(
     author: &Author<'_>,
     change: &CatalogChange,
     change_key: Option<&str>,
@@ -35,7 +35,7 @@ pub async fn make(
 
 /// The result of [`start`]: whether the change was already applied or is new.
 #[derive(Debug)]
-pub enum Start {
+pub(crate) enum Start {
     /// An earlier attempt has made the change, and this state contains it.
     Made(Arc<State>),
     /// The author is authorized, and the change can be validated against this state.
@@ -43,7 +43,7 @@ pub enum Start {
 }
 
 /// Reads the current state, and checks the author's privileges.
-pub async fn start(
+pub(crate) async fn start(
     author: &Author<'_>,
     change_key: &str,
     permit: fn(&Rights) -> Result<(), Denied>,
@@ -58,7 +58,7 @@ pub async fn start(
 }
 
 /// Commits a change that [`start`] has allowed, exactly once for its change key. Returns a state that contains it.
-pub async fn commit(author: &Author<'_>, change_key: &str, change: &Kind) -> Result<Arc<State>, Error> {
+pub(crate) async fn commit(author: &Author<'_>, change_key: &str, change: &Kind) -> Result<Arc<State>, Error> {
     let proposal = || Proposal::stored_change(clock::now_us(), change_key.to_owned(), change.clone());
     attempts(author, proposal, None).await.map_err(|error| author.tries.reported_error(error))
 }
@@ -84,7 +84,7 @@ fn check(group: &Group, change: &CatalogChange) -> Result<(), Error> {
 ///
 /// # Errors
 /// If the node is a cluster member. The message gives the remedy.
-pub fn check_node(group: &Group, node: &str) -> Result<(), String> {
+pub(crate) fn check_node(group: &Group, node: &str) -> Result<(), String> {
     match replica_named(node).filter(|replica| group.has_member(*replica)) {
         Some(replica) => {
             Err(format!("{node} is replica {replica} of this cluster; remove it with DROP REPLICA {replica}"))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::{State, collectors};
-use unum_proto::model::{Diagnostic, DiagnosticCode, FeatureLevel, NodeKey};
+use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey};
 use unum_proto::stored::change::Kind;
 use unum_sql::Read;
 use unum_sql::rules::RemovedInput;

@@ -1,9 +1,8 @@
 //! Translation of a statement that changes node configuration into one command.
 //!
 //! Target nodes are resolved at one revision. The command lists them with the configuration version at that revision;
-//! if the version has changed at commit, they are resolved again, unless they were selected by type at feature level 4
-//! or later. Before anything is written, the change is validated on a draft of the state, which is also what `DRY RUN`
-//! shows.
+//! if the version has changed at commit, they are resolved again, unless they were selected by type. Before anything
+//! is written, the change is validated on a draft of the state, which is also what `DRY RUN` shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,12 +15,12 @@ use unum_catalog::config::{
 use unum_catalog::rbac::{Privilege, Rights, Scope};
 use unum_catalog::{NodeStatus, Proposal, State};
 use unum_common::clock;
-use unum_proto::model::{FeatureLevel, NodeKey, Principal};
+use unum_proto::model::{NodeKey, Principal};
 use unum_raft::Group;
 use unum_sql::configure::{ConfigOperation, Configure, NodeSelector, settings_read};
 use unum_sql::{Read, instance, nearest};
 
-pub use super::config_outcome::CommittedChange;
+pub(crate) use super::config_outcome::CommittedChange;
 use super::idle_services::{self, IdleServices};
 use super::replica_settings::LocalReplica;
 use super::{Attempt, Author, PAUSE, TRIES_MAX, config_outcome, rollout};
@@ -36,13 +35,13 @@ fn refused(why: String) -> Error {
 type ConfigCommand = Proposal<Result<ConfigDone, ConfigRefusal>>;
 
 /// Runs queries against a state, so that `UPDATE` can select settings by a condition.
-pub trait ReadState: Sync {
+pub(crate) trait ReadState: Sync {
     /// Runs a query and collects all its rows.
     fn read_all(&self, state: Arc<State>, read: Read) -> impl Future<Output = Result<Vec<RecordBatch>, Error>> + Send;
 }
 
 /// Makes the change of a statement, exactly once for its change key.
-pub async fn make(
+pub(crate) async fn make(
     author: &Author<'_>,
     configure: &Configure,
     reader: &impl ReadState,
@@ -122,7 +121,7 @@ async fn attempts(
 }
 
 /// Waits until the change has an outcome or `until` passes, updating `made` to the latest state.
-pub async fn wait_for_nodes(author: &Author<'_>, made: &mut CommittedChange, until: Instant) {
+pub(crate) async fn wait_for_nodes(author: &Author<'_>, made: &mut CommittedChange, until: Instant) {
     let mut pending = None;
     while config_outcome::is_awaited(&made.state, made.change, &mut pending) {
         match author.group.wait_for_revision(made.state.revision + 1, until).await {

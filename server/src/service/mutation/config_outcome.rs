@@ -7,10 +7,10 @@ use unum_catalog::State;
 use unum_catalog::config::rollout::reason_of;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
 use unum_catalog::pushed_rows::rows;
-use unum_proto::stored_text;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::schemas::current::SOURCE_PROBLEMS;
 use unum_proto::stored::{Rollout, RolloutState, TargetDetails};
+use unum_proto::stored_text;
 use unum_sql::configure::{ConfigOperation, Configure};
 use unum_sql::tables::rollouts::state_name;
 use unum_sql::tables::unum::config::changes::is_failed;
@@ -185,7 +185,7 @@ fn by_node(state: &State, change: ChangeId, note: impl Fn(&Setting, &Target) -> 
 }
 
 /// A committed change, or the result of a dry run.
-pub struct CommittedChange {
+pub(crate) struct CommittedChange {
     /// A state that includes the change.
     pub state: Arc<State>,
     /// The revision to report to the client.

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use unum_catalog::State;
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::RecordEvent;
 use unum_proto::stored::change::Kind;
 

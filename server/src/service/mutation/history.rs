@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout_at};
 use unum_catalog::State;
 use unum_catalog::change::CatalogChange;
 use unum_catalog::history::{self, History, block_of};
-use unum_proto::model::{CONFIG_TABLE, FeatureLevel, TableName};
+use unum_proto::model::{CONFIG_TABLE, TableName};
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::history_change::Kind as Change;
 use unum_proto::stored::{CreateBaseline, CreateSample, DropBaseline, HistoryChange};
@@ -26,7 +26,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The result of a statement.
 #[derive(Debug)]
-pub struct Executed {
+pub(crate) struct Executed {
     /// A state that contains the change.
     pub state: Arc<State>,
     /// The sample that `CREATE SAMPLE` took.
@@ -36,7 +36,7 @@ pub struct Executed {
 }
 
 /// Executes a statement, exactly once for its change key.
-pub async fn execute(
+pub(crate) async fn execute(
     author: &Author<'_>,
     service: &HistoryService,
     statement: &HistoryStatement,
@@ -169,7 +169,7 @@ fn purge_warnings(state: &State, table: &str, exists: bool) -> Vec<String> {
 }
 
 /// The warning for a DROP whose data remains in earlier samples.
-pub fn warning_after(change: &CatalogChange, state: &State) -> Option<String> {
+pub(crate) fn warning_after(change: &CatalogChange, state: &State) -> Option<String> {
     let history = state.history();
     match change {
         CatalogChange::DropTable { table, .. } if !history.versions(table).is_empty() => {

@@ -25,7 +25,7 @@ const REPORT_WITHIN: Duration = Duration::from_secs(2);
 const SUGGESTIONS_MAX: usize = 3;
 
 /// Commits the request, unless an earlier attempt has. Returns its ID.
-pub async fn request(author: &Author<'_>, kill: &KillSession) -> Result<u64, Error> {
+pub(crate) async fn request(author: &Author<'_>, kill: &KillSession) -> Result<u64, Error> {
     let change_key = author.change_key(kill.change_key.as_deref());
     let state = match catalog::start(author, &change_key, kills::permit).await? {
         Start::Made(state) => state,
@@ -78,7 +78,7 @@ fn target(state: &State, kill: &KillSession) -> Result<KillTarget, Error> {
 }
 
 /// Waits for the outcome of request `id`, and withdraws the request if no agent claims it.
-pub async fn wait(author: &Author<'_>, id: u64) -> Result<(), Error> {
+pub(crate) async fn wait(author: &Author<'_>, id: u64) -> Result<(), Error> {
     let (group, started) = (author.group, Instant::now());
     let give_up_at = author.deadline.min(started + CLAIM_WITHIN + ACT_WITHIN + REPORT_WITHIN);
     let withdraw_at = started + CLAIM_WITHIN.min(give_up_at.saturating_duration_since(started) / 2);
@@ -133,7 +133,7 @@ fn outcome(kill: &Kill, session: &str) -> Option<Result<(), Error>> {
 }
 
 /// The error for a plain `KILL` that matched no Unum query. Points to `ON NODE` if a database session has the ID.
-pub fn no_query(state: &State, rights: &Rights, id: QueryId, query_only: bool) -> Error {
+pub(crate) fn no_query(state: &State, rights: &Rights, id: QueryId, query_only: bool) -> Error {
     let has_session =
         |node: &&NodeKey| node.node_type.as_str() != REPLICA_TYPE && state.session(node, id.into()).is_some();
     let what = if query_only { "KILL QUERY" } else { "KILL" };

@@ -12,17 +12,17 @@
 //!
 //! The query service calls them through `statement`.
 
-pub mod catalog;
+pub(crate) mod catalog;
 mod collector;
-pub mod config;
+pub(crate) mod config;
 mod config_outcome;
 mod dependent_rules;
 mod event;
 mod grant_warnings;
-pub mod history;
+pub(crate) mod history;
 mod idle_services;
-pub mod kill;
-pub mod replica_settings;
+pub(crate) mod kill;
+pub(crate) mod replica_settings;
 mod revocation;
 mod rollout;
 mod shared_settings;
@@ -35,13 +35,13 @@ use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
+use unum_catalog::Proposal;
 use unum_catalog::rbac::{ActiveRoles, Denied};
-use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_common::text::hex;
 use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
-use unum_proto::model::{FeatureLevel, Principal, Query};
+use unum_proto::model::{Principal, Query};
 use unum_proto::stored::AuditEntry;
 use unum_raft::{Group, ProposeError};
 
@@ -57,7 +57,7 @@ const TRIES_MAX: u32 = 20;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The context of a change: its statement, requester and deadline.
-pub struct Author<'a> {
+pub(crate) struct Author<'a> {
     /// The Raft group that commits the change.
     pub group: &'a Group,
     /// The statement, with its client's change key.
@@ -74,7 +74,7 @@ pub struct Author<'a> {
 
 /// The retry state of a change.
 #[derive(Debug)]
-pub struct AttemptLog<'a> {
+pub(crate) struct AttemptLog<'a> {
     handle: &'a QueryHandle,
     /// The error of the first attempt with an unknown outcome. That attempt may still commit.
     unanswered: OnceLock<String>,
@@ -158,7 +158,7 @@ fn own_key(key: &str, who: &Principal, query: &Query) -> String {
 
 impl<'a> AttemptLog<'a> {
     /// Starts tracking the attempts of a query.
-    pub fn of(handle: &'a QueryHandle) -> Self {
+    pub(crate) fn of(handle: &'a QueryHandle) -> Self {
         Self { handle, unanswered: OnceLock::new() }
     }
 

@@ -12,7 +12,7 @@ type ClusterValidator = fn(&BTreeMap<&NodeKey, BTreeMap<&str, &str>>, &[&str]) -
 
 /// The local replica's node identity and the validators for replica settings.
 #[derive(Debug)]
-pub struct LocalReplica {
+pub(crate) struct LocalReplica {
     /// The key under which the replica publishes.
     pub node: NodeKey,
     /// Checks that a replica with the given settings would accept the new values, applied in order.

@@ -1,7 +1,7 @@
 //! Warnings for `REVOKE CERTIFICATES`: an unknown identity, and publishers that keep their access.
 
 use unum_catalog::{AuthMethod, NodeStatus, PublisherCredentials, State};
-use unum_proto::model::{FeatureLevel, HostName, NodeKey, ROOT, UserName, Who};
+use unum_proto::model::{HostName, NodeKey, ROOT, UserName, Who};
 use unum_proto::pki::enrollment::EnrollmentScope;
 
 const SIGNED_AGENTS: &str = "agents whose certificates this replica signed now exit; restart them with --enroll and a \
@@ -58,12 +58,10 @@ fn remaining_publisher(identity: &NodeKey, state: &State) -> Option<String> {
         Some(PublisherCredentials { method: AuthMethod::Certificate | AuthMethod::Password, .. }) => None,
         // A host's identity is the presumed publisher, and a removed node has none.
         _ if node != *identity || (status == Some(NodeStatus::Removed) && !has_lease) => None,
-        _ => {
-            Some(format!(
-                "the identity that publishes node {node} is not recorded, and may be another one; check that \
+        _ => Some(format!(
+            "the identity that publishes node {node} is not recorded, and may be another one; check that \
                  its pushes stop"
-            ))
-        }
+        )),
     }
 }
 

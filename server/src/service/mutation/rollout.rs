@@ -9,10 +9,10 @@ use unum_catalog::rbac::{Denied, TableVisibility};
 use unum_catalog::rules::is_visible;
 use unum_catalog::{Command, Proposal, State};
 use unum_common::clock;
-use unum_proto::stored_text;
-use unum_proto::model::{ChangeId, FeatureLevel, NodeKey};
+use unum_proto::model::{ChangeId, NodeKey};
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::{RolloutAction, RolloutState, RolloutStep, StartRollout};
+use unum_proto::stored_text;
 use unum_sql::configure::{ConfigOperation, Configure, RolloutClause};
 
 use super::config_outcome::CommittedChange;

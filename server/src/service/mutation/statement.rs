@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use unum_catalog::change::CatalogChange;
 use unum_catalog::rbac::{AccountChange, Denied, Rights};
 use unum_catalog::{State, rules, views};
-use unum_proto::model::{Diagnostic, Change, ChangeRequest, Principal};
+use unum_proto::model::{Change, ChangeRequest, Diagnostic, Principal};
 use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
 use unum_raft::ProposeError;
 use unum_sql::configure::{ConfigOperation, Configure, outcome_read};
@@ -200,7 +200,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         warnings.extend(config_outcome::warnings(&made.state, made.change, configure));
         if matches!(configure.what, ConfigOperation::Set { .. }) || configure.options.dry_run {
             let idle = super::idle_services::warning(&made.state, made.change, configure.options.dry_run);
-warnings.extend(idle.map(Diagnostic::other));
+            warnings.extend(idle.map(Diagnostic::other));
         }
         let read = Read::from(outcome_read(made.change, configure.options.dry_run)?);
         let state = config_outcome::state_for_result(&made.state, made.change);

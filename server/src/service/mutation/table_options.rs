@@ -1,7 +1,6 @@
 //! `ALTER TABLE … SET KEY` and `ALTER TABLE … RESERVE`.
 
-use unum_catalog::table_options::{permit};
-use unum_proto::model::FeatureLevel;
+use unum_catalog::table_options::permit;
 use unum_sql::statement::alter_table::OptionsChange;
 
 use super::catalog::{self, Start};

@@ -11,13 +11,13 @@ use crate::service::auth::principal::speaks_for;
 
 /// The node-facing side of `KILL … ON NODE`.
 #[derive(Debug, Clone)]
-pub struct KillService {
+pub(crate) struct KillService {
     group: Group,
 }
 
 impl KillService {
     /// Creates the service for the local replica.
-    pub fn new(group: Group) -> Self {
+    pub(crate) fn new(group: Group) -> Self {
         Self { group }
     }
 
@@ -25,12 +25,12 @@ impl KillService {
     ///
     /// # Errors
     /// If the caller may not, or if this replica cannot tell.
-    pub async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
+    pub(crate) async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
         speaks_for(&self.group, who, node).await
     }
 
     /// Waits for an unclaimed request that is newer than request `after`. The result is always `Some`.
-    pub async fn next(&self, node: &NodeKey, after: u64) -> Option<SessionKill> {
+    pub(crate) async fn next(&self, node: &NodeKey, after: u64) -> Option<SessionKill> {
         let mut updates = self.group.kill_updates(node);
         loop {
             if let Some(pending) = self.group.state_reader().newest().pending_kill(node, after) {
@@ -44,7 +44,7 @@ impl KillService {
     ///
     /// # Errors
     /// If it was not committed, or may not have been.
-    pub async fn report(&self, report: KillReport) -> Result<bool, ProposeError> {
+    pub(crate) async fn report(&self, report: KillReport) -> Result<bool, ProposeError> {
         let proposal = Proposal::step_kill(clock::now_us(), report.into());
         Ok(self.group.propose_for_node(&proposal).await?.map_err(ProposeError::Refused)? != Changed::Nothing)
     }

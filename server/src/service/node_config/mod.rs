@@ -3,9 +3,9 @@
 
 mod collectors;
 mod isolation;
-pub mod kills;
-pub mod nodes;
+pub(crate) mod kills;
+pub(crate) mod nodes;
 
 pub(crate) use collectors::{CollectorWatch, NodeCollectors};
-pub use kills::KillService;
-pub use nodes::{ConfigService, WatchCursor};
+pub(crate) use kills::KillService;
+pub(crate) use nodes::{ConfigService, WatchCursor};

@@ -30,14 +30,14 @@ const CONFIRM_WITHIN_MIN_S: u32 = 60;
 
 /// Sends desired settings to nodes and receives their reports.
 #[derive(Debug, Clone)]
-pub struct ConfigService {
+pub(crate) struct ConfigService {
     group: Group,
     pub(crate) isolation: Isolation,
 }
 
 impl ConfigService {
     /// Creates the service for the local replica.
-    pub fn new(group: Group) -> Self {
+    pub(crate) fn new(group: Group) -> Self {
         Self { group, isolation: Isolation::default() }
     }
 
@@ -45,13 +45,13 @@ impl ConfigService {
     ///
     /// # Errors
     /// If permission is denied or cannot be checked.
-    pub async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
+    pub(crate) async fn permit(&self, who: &Principal, node: &NodeKey) -> Result<(), ProposeError> {
         speaks_for(&self.group, who, node).await
     }
 
     /// Waits for a node's desired values to differ from `cursor`. The first call returns them immediately. Updates may
     /// be delayed but are never lost, because pending values are sent again.
-    pub async fn next(&self, node: &NodeKey, cursor: &mut WatchCursor) -> (u64, Vec<DesiredValue>) {
+    pub(crate) async fn next(&self, node: &NodeKey, cursor: &mut WatchCursor) -> (u64, Vec<DesiredValue>) {
         let first = cursor.updates.is_none();
         let updates = cursor.updates.get_or_insert_with(|| self.group.setting_updates(node));
         loop {
@@ -156,7 +156,7 @@ impl ConfigService {
     }
 
     /// Commits a node's configuration reports.
-    pub async fn report(&self, reports: ConfigReports) -> Result<(), ProposeError> {
+    pub(crate) async fn report(&self, reports: ConfigReports) -> Result<(), ProposeError> {
         let ConfigReports { node, reports } = reports;
         let proposal = Proposal::report_config(clock::now_us(), node, reports);
         self.group.propose_for_node(&proposal).await.map(drop)
@@ -204,7 +204,7 @@ impl ConfigService {
 
 /// The desired values last sent to a node. A cursor serves one node.
 #[derive(Debug, Default)]
-pub struct WatchCursor {
+pub(crate) struct WatchCursor {
     updates: Option<NodeUpdates>,
     values: Vec<DesiredValue>,
     /// The current values of the other keys, if the node keeps its settings in memory.
@@ -234,7 +234,7 @@ impl Process {
 
 impl WatchCursor {
     /// Creates a cursor for a new stream. Secrets are sent only if `key` is given.
-    pub fn of(by: Principal, key: Option<SealingKey>) -> Self {
+    pub(crate) fn of(by: Principal, key: Option<SealingKey>) -> Self {
         Self { sealing: key.map(|key| Sealing { by, key, is_told: false }), ..Self::default() }
     }
 

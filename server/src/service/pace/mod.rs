@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use unum_catalog::pace::UNPACED_PERCENT;
 use unum_catalog::{NodeStatus, Proposal, State};
 use unum_common::{clock, run_queue, ticker};
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::change::Kind;
 use unum_raft::{AlarmKind, Group, Role};
 

@@ -24,7 +24,9 @@ impl QueryTask {
         let mutation = self.mutation();
         let Reply { revision, mut warnings, rows } = match command {
             Command::Nothing { why, session } => {
-                return self.done(why.into_iter().map(Diagnostic::other).collect(), session.map(|session| *session)).await;
+                return self
+                    .done(why.into_iter().map(Diagnostic::other).collect(), session.map(|session| *session))
+                    .await;
             }
             Command::SetSession(new) => return self.set_session(*new).await,
             Command::BeginSnapshot(session) => return self.begin_snapshot(*session).await,
@@ -88,7 +90,7 @@ impl QueryTask {
         let Some(connection) = self.requester.connection else {
             let warning =
                 format!("{} (snapshot transactions require a MySQL connection)", transaction::NO_TRANSACTIONS);
-            return self.done(vec![warning], Some(session)).await;
+            return self.done(vec![Diagnostic::other(warning)], Some(session)).await;
         };
         let state = self.state_for(false).await?;
         let revision = state.revision;

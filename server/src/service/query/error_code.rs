@@ -52,7 +52,7 @@ impl ErrorCode {
                 | unum_sql::Error::Wrong(..)
                 | unum_sql::Error::Syntax(_)
                 | unum_sql::Error::Empty
-| unum_sql::Error::TooFewSamples(_)
+                | unum_sql::Error::TooFewSamples(_)
                 | unum_sql::Error::Unknown(..)
                 | unum_sql::Error::ReadsOnly(_),
             ) => Self::InvalidArgument,

@@ -116,7 +116,7 @@ impl Replica {
 
 /// The result of trying a statement as a lookup.
 #[derive(Debug)]
-pub enum Answer {
+pub(crate) enum Answer {
     /// The complete result.
     Found(Found),
     /// The statement is not a lookup, or its result is too large. It had no effect.
@@ -127,7 +127,7 @@ pub enum Answer {
 
 /// The complete result of a lookup.
 #[derive(Debug)]
-pub struct Found {
+pub(crate) struct Found {
     /// The result's header and columns.
     pub head: Head,
     /// Metadata that follows the rows.

@@ -22,8 +22,8 @@ mod time_limit;
 mod watchdog;
 
 pub(crate) use self::error_code::ErrorCode;
-pub use self::lookup::{Answer, Found};
-pub use self::result::{Head, Part, Parts, ResultStream, ResultTime};
-pub use self::service::QueryService;
-pub use self::thread_pool::Threads;
-pub use crate::service::error::Error;
+pub(crate) use self::lookup::{Answer, Found};
+pub(crate) use self::result::{Head, Part, Parts, ResultStream, ResultTime};
+pub(crate) use self::service::QueryService;
+pub(crate) use self::thread_pool::Threads;
+pub(crate) use crate::service::error::Error;

@@ -8,7 +8,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use tokio::sync::mpsc;
 use unum_common::thread_pool::Ended;
-use unum_proto::model::{Diagnostic, ReplicaId, ResultFooter, ResultHeader};
+use unum_proto::model::{ReplicaId, ResultFooter, ResultHeader};
 use unum_sql::{Origins, ResultHead};
 
 use super::Error;
@@ -22,7 +22,7 @@ pub(super) const EVENTS_AHEAD_MAX: usize = 2;
 
 /// A piece of a result after its head.
 #[derive(Debug)]
-pub enum Part {
+pub(crate) enum Part {
     /// The next rows.
     Rows(RecordBatch),
     /// The footer, which ends the result.
@@ -31,7 +31,7 @@ pub enum Part {
 
 /// Result metadata available before the first row.
 #[derive(Debug)]
-pub struct Head {
+pub(crate) struct Head {
     /// The revision, replica and node coverage of the result.
     pub header: ResultHeader,
     /// The columns.
@@ -42,7 +42,7 @@ pub struct Head {
 
 /// The result columns of a statement that has not been executed.
 #[derive(Debug)]
-pub struct Described {
+pub(crate) struct Described {
     /// Empty if the statement returns no rows or its columns depend on unbound parameters.
     pub schema: SchemaRef,
     /// Each column's source.
@@ -76,7 +76,7 @@ pub(super) enum Event {
 
 /// A streaming result. Dropping it cancels the query.
 #[derive(Debug)]
-pub struct ResultStream {
+pub(crate) struct ResultStream {
     head: Option<Head>,
     ready: VecDeque<Part>,
     /// The source of the remaining events, unless the result was complete from the start.
@@ -86,16 +86,16 @@ pub struct ResultStream {
 
 /// A query's time limit, which also covers reading the result.
 #[derive(Debug, Clone)]
-pub struct ResultTime(Arc<TimeLimit>);
+pub(crate) struct ResultTime(Arc<TimeLimit>);
 
 impl ResultTime {
     /// The time that a `WAIT` clause adds to the timeout.
-    pub fn extra(&self) -> Duration {
+    pub(crate) fn extra(&self) -> Duration {
         self.0.extra()
     }
 
     /// Waits until the time limit expires.
-    pub async fn over(&self) -> Error {
+    pub(crate) async fn over(&self) -> Error {
         self.0.over().await;
         counted(self.0.error())
     }
@@ -120,17 +120,17 @@ impl ResultStream {
     }
 
     /// The time limit for producing and reading the result.
-    pub fn time(&self) -> ResultTime {
+    pub(crate) fn time(&self) -> ResultTime {
         self.time.clone()
     }
 
     /// Whether the entire result is buffered.
-    pub fn is_whole(&self) -> bool {
+    pub(crate) fn is_whole(&self) -> bool {
         self.head.is_some() && matches!(self.ready.back(), Some(Part::End(_)))
     }
 
     /// Waits for the head and returns it with the remaining parts.
-    pub async fn head(mut self) -> Result<(Head, Parts), Error> {
+    pub(crate) async fn head(mut self) -> Result<(Head, Parts), Error> {
         let head = match self.head.take() {
             Some(head) => head,
             None => match self.event().await? {
@@ -155,11 +155,11 @@ impl ResultStream {
 
 /// The rows and footer of a result.
 #[derive(Debug)]
-pub struct Parts(ResultStream);
+pub(crate) struct Parts(ResultStream);
 
 impl Parts {
     /// Returns row batches, then the footer. Any call may fail. Do not call it again after the footer.
-    pub async fn next(&mut self) -> Result<Part, Error> {
+    pub(crate) async fn next(&mut self) -> Result<Part, Error> {
         if let Some(part) = self.ready() {
             return Ok(part);
         }
@@ -170,7 +170,7 @@ impl Parts {
     }
 
     /// Returns the next buffered part without waiting.
-    pub fn ready(&mut self) -> Option<Part> {
+    pub(crate) fn ready(&mut self) -> Option<Part> {
         self.0.ready.pop_front()
     }
 
@@ -181,7 +181,7 @@ impl Parts {
     }
 
     /// Waits until the query is cancelled or times out.
-    pub async fn cut_short(&self) -> Error {
+    pub(crate) async fn cut_short(&self) -> Error {
         match &self.0.source {
             Some(source) => counted(cut_short(&source.handle, &source.limit).await),
             None => std::future::pending().await,

@@ -33,7 +33,7 @@ const SNAPSHOT_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Answers queries on one replica.
 #[derive(Debug)]
-pub struct QueryService {
+pub(crate) struct QueryService {
     pub(super) replica: Arc<Replica>,
     pub(super) threads: Threads,
     /// Wakes the watchdog when a query starts on a thread pool.
@@ -44,7 +44,7 @@ pub struct QueryService {
 
 impl QueryService {
     /// A service that runs its queries on these threads. `own` is the replica as a node.
-    pub fn new(
+    pub(crate) fn new(
         group: Group,
         own: LocalReplica,
         limits: Tunable<unum_sql::Limits>,
@@ -59,7 +59,7 @@ impl QueryService {
     }
 
     /// Returns the background task that supervises queries.
-    pub fn oversee(&self) -> impl Future<Output = ()> + Send + 'static {
+    pub(crate) fn oversee(&self) -> impl Future<Output = ()> + Send + 'static {
         let known = (self.replica.log.clone(), self.replica.group.state_reader());
         let watchdog = watchdog::run(self.threads.clone(), known, Arc::clone(&self.begun));
         let snapshots = self.replica.log.snapshots().clone();
@@ -79,7 +79,7 @@ impl QueryService {
 
     /// Executes a query at its consistency level. A linearizable result includes every write acknowledged by any
     /// replica before the call.
-    pub async fn execute(&self, query: Query, requester: Requester) -> Result<ResultStream, Error> {
+    pub(crate) async fn execute(&self, query: Query, requester: Requester) -> Result<ResultStream, Error> {
         let result = self.begin(query, requester, ResultMode::Rows, None).await;
         self.count(result.is_ok());
         result.map_err(counted)
@@ -128,7 +128,7 @@ impl QueryService {
     }
 
     /// Returns a statement's result columns without executing it. Writes have none.
-    pub async fn describe(&self, query: Query, requester: Requester) -> Result<Described, Error> {
+    pub(crate) async fn describe(&self, query: Query, requester: Requester) -> Result<Described, Error> {
         self.columns(query, requester).await.map_err(counted)
     }
 
@@ -138,7 +138,7 @@ impl QueryService {
     }
 
     /// Describes a statement with `values` unbound parameters. Returns no columns if they depend on the values.
-    pub async fn describe_prepared(
+    pub(crate) async fn describe_prepared(
         &self,
         query: Query,
         values: usize,
@@ -163,7 +163,7 @@ impl QueryService {
     }
 
     /// Executes a statement only if it is a lookup.
-    pub async fn look_up(&self, query: Query, requester: &Requester) -> Result<Answer, Error> {
+    pub(crate) async fn look_up(&self, query: Query, requester: &Requester) -> Result<Answer, Error> {
         let replica = &self.replica;
         let lookup = match replica.engine.lookup(&query.sql, &query.parameters, &query.session) {
             LookupEligibility::Lookup(lookup) => lookup,
@@ -231,17 +231,17 @@ impl QueryService {
     }
 
     /// Kills a local query or connection, and returns whether it existed.
-    pub fn kill_here(&self, kill: Kill<'_>) -> bool {
+    pub(crate) fn kill_here(&self, kill: Kill<'_>) -> bool {
         self.replica.log.kill(kill)
     }
 
     /// Registers a connection. Its statements share its ID.
-    pub fn connect(&self) -> OpenConnection {
+    pub(crate) fn connect(&self) -> OpenConnection {
         self.replica.log.connect()
     }
 
     /// The reason, if this replica currently rejects queries from all clients.
-    pub fn rejection_reason(&self) -> Option<String> {
+    pub(crate) fn rejection_reason(&self) -> Option<String> {
         self.replica.log.rejection_reason().map(|why| why.to_string())
     }
 
@@ -249,7 +249,7 @@ impl QueryService {
     ///
     /// # Errors
     /// If the replica is not ready.
-    pub async fn ready(&self, timeout: Duration) -> Result<(), Error> {
+    pub(crate) async fn ready(&self, timeout: Duration) -> Result<(), Error> {
         if let Some(held) = self.replica.log.rejection_reason() {
             return Err(held.into());
         }

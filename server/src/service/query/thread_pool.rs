@@ -33,7 +33,7 @@ pub(super) type Statements = ThreadPool<Arc<QueryHandle>>;
 
 /// The threads of a replica's statements. Clones share them.
 #[derive(Debug, Clone)]
-pub struct Threads {
+pub(crate) struct Threads {
     /// Executes reads.
     pub(super) reads: Statements,
     /// Executes rule evaluations.
@@ -47,7 +47,7 @@ impl Threads {
     ///
     /// # Errors
     /// If a thread cannot be spawned.
-    pub fn new() -> std::io::Result<Self> {
+    pub(crate) fn new() -> std::io::Result<Self> {
         Ok(Self {
             reads: ThreadPool::new("unum-query", READS)?,
             rules: ThreadPool::new("unum-rule", RULES)?,
@@ -56,7 +56,7 @@ impl Threads {
     }
 
     /// Cancels all statements at their next await point, without waiting for them.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         self.reads.close();
         self.rules.close();
         self.commands.close();

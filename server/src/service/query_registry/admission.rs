@@ -20,11 +20,11 @@ const STATEMENTS_MAX: usize = 8_192;
 const COMMANDS_MAX: usize = 512;
 
 /// New queries are rejected once ended queries block this many threads.
-pub const HELD_MAX: usize = 8;
+pub(crate) const HELD_MAX: usize = 8;
 
 /// Why admission control rejected a query.
 #[derive(Debug, Clone, thiserror::Error)]
-pub enum AdmissionError {
+pub(crate) enum AdmissionError {
     /// The limit on running queries was reached.
     #[error(
         "replica {replica} is already running {max} queries; try another replica, retry later, or raise sql.queries_max"

@@ -51,7 +51,7 @@ impl ConnectionEntry {
 
 /// Keeps a connection registered until dropped.
 #[derive(Debug)]
-pub struct OpenConnection {
+pub(crate) struct OpenConnection {
     connections: Connections,
     id: QueryId,
     end: CancellationToken,
@@ -104,12 +104,12 @@ impl Connections {
 
 impl OpenConnection {
     /// The ID to pass to `KILL`.
-    pub fn id(&self) -> QueryId {
+    pub(crate) fn id(&self) -> QueryId {
         self.id
     }
 
     /// Assigns the connection to a user, who may then kill it.
-    pub fn set_user(&self, user: &str, host: &str) {
+    pub(crate) fn set_user(&self, user: &str, host: &str) {
         let guest = LoggedInUser { user: user.into(), host: host.into(), schema: String::new(), since: Instant::now() };
         if let Some(known) = self.connections.open.lock().all.get_mut(&self.id) {
             known.guest = Some(guest);
@@ -117,7 +117,7 @@ impl OpenConnection {
     }
 
     /// Marks the connection idle and records its default schema.
-    pub fn set_idle(&self, schema: &str) {
+    pub(crate) fn set_idle(&self, schema: &str) {
         let mut open = self.connections.open.lock();
         if let Some(guest) = open.all.get_mut(&self.id).and_then(|known| known.guest.as_mut()) {
             guest.since = Instant::now();
@@ -128,17 +128,17 @@ impl OpenConnection {
     }
 
     /// Releases the snapshot of a transaction that has ended, if there is one.
-    pub fn release_snapshot(&self) {
+    pub(crate) fn release_snapshot(&self) {
         self.connections.snapshots.release(self.id);
     }
 
     /// Whether `KILL` has closed the connection.
-    pub fn is_killed(&self) -> bool {
+    pub(crate) fn is_killed(&self) -> bool {
         self.end.is_cancelled()
     }
 
     /// Waits until the connection is killed.
-    pub async fn killed(&self) {
+    pub(crate) async fn killed(&self) {
         self.end.cancelled().await;
     }
 }

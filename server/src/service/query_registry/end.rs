@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 /// How a query ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum End {
+pub(crate) enum End {
     /// All rows were produced.
     Finished,
     /// Cancelled by `KILL`.
@@ -46,14 +46,14 @@ impl fmt::Display for End {
 
 /// Records why a query ended and wakes its waiters.
 #[derive(Debug, Default)]
-pub struct EndSignal {
+pub(crate) struct EndSignal {
     end: OnceLock<End>,
     token: CancellationToken,
 }
 
 impl EndSignal {
     /// Ends the query, unless it has ended already; returns how it ended.
-    pub fn set(&self, end: End) -> &End {
+    pub(crate) fn set(&self, end: End) -> &End {
         // Store the reason before cancelling, so that woken tasks can read it.
         let end = self.end.get_or_init(|| end);
         self.token.cancel();
@@ -61,17 +61,17 @@ impl EndSignal {
     }
 
     /// How the query ended, or `None` if it is still running.
-    pub fn get(&self) -> Option<&End> {
+    pub(crate) fn get(&self) -> Option<&End> {
         self.end.get()
     }
 
     /// A token that is cancelled when the query ends for any reason.
-    pub fn token(&self) -> &CancellationToken {
+    pub(crate) fn token(&self) -> &CancellationToken {
         &self.token
     }
 
     /// Waits until the query is cancelled from outside. A query that ends by itself reports to its caller directly.
-    pub async fn cut_short(&self) -> &End {
+    pub(crate) async fn cut_short(&self) -> &End {
         self.token.cancelled().await;
         match self.end.get() {
             Some(end @ (End::Killed | End::Deadline(_) | End::Interrupted(_) | End::OverMemory(_))) => end,

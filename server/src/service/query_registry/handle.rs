@@ -11,11 +11,11 @@ use unum_sql::{CachedLookup, Digest, Prepared, QueryMemory, SharedMemory, Statem
 use super::end::{End, EndSignal};
 
 /// The stage of a query after planning and authorization.
-pub const SENDS_ROWS: &str = "sending rows";
+pub(crate) const SENDS_ROWS: &str = "sending rows";
 
 /// The client and settings of a query.
 #[derive(Debug, Clone)]
-pub struct Request {
+pub(crate) struct Request {
     /// The authenticated identity.
     pub who: Principal,
     /// The user name that the client supplied.
@@ -57,7 +57,7 @@ impl Request {
 
 /// A running query. Its text is hidden until it is prepared, because only then is it known what to redact.
 #[derive(Debug)]
-pub struct QueryHandle {
+pub(crate) struct QueryHandle {
     /// The cluster-wide unique ID, as accepted by `KILL`.
     pub id: QueryId,
     /// Tracks the query's memory use.
@@ -125,27 +125,27 @@ impl QueryHandle {
     }
 
     /// Sets the stage shown in the process list.
-    pub fn set_stage(&self, stage: &'static str) {
+    pub(crate) fn set_stage(&self, stage: &'static str) {
         *self.stage.lock() = stage;
     }
 
     /// Records the time spent waiting for the read barrier.
-    pub fn set_barrier_time(&self, time: Duration) {
+    pub(crate) fn set_barrier_time(&self, time: Duration) {
         self.times.lock().barrier = time;
     }
 
     /// Records the time spent planning.
-    pub fn set_plan_time(&self, time: Duration) {
+    pub(crate) fn set_plan_time(&self, time: Duration) {
         self.times.lock().plan = time;
     }
 
     /// Adds to the count of rows produced.
-    pub fn add_rows(&self, rows: usize) {
+    pub(crate) fn add_rows(&self, rows: usize) {
         self.rows.fetch_add(rows as u64, Ordering::Relaxed);
     }
 
     /// Makes the prepared statement's text and digest visible.
-    pub fn set_statement(&self, prepared: &Prepared) {
+    pub(crate) fn set_statement(&self, prepared: &Prepared) {
         let _ = self.statement.set((prepared.text.clone(), Arc::clone(&prepared.digest)));
         self.repeats_warnings.store(prepared.repeats_warnings(), Ordering::Release);
     }
@@ -156,32 +156,32 @@ impl QueryHandle {
     }
 
     /// Sets the text of a lookup or a watched SELECT. Its values are masked like those of any query.
-    pub fn set_text(&self, sql: &str, digest: Arc<Digest>) {
+    pub(crate) fn set_text(&self, sql: &str, digest: Arc<Digest>) {
         let _ = self.statement.set((StatementText::Text(sql.to_owned()), digest));
     }
 
     /// [`Self::set_text`] with the digest of a cached lookup.
-    pub fn set_lookup(&self, sql: &str, lookup: &CachedLookup) {
+    pub(crate) fn set_lookup(&self, sql: &str, lookup: &CachedLookup) {
         self.set_text(sql, Arc::clone(lookup.digest()));
     }
 
     /// Marks that a change is being proposed and may commit, however the query ends.
-    pub fn set_may_have_changed(&self) {
+    pub(crate) fn set_may_have_changed(&self) {
         self.may_have_changed.store(true, Ordering::Release);
     }
 
     /// Marks that the proposed change was rejected.
-    pub fn set_has_not_changed(&self) {
+    pub(crate) fn set_has_not_changed(&self) {
         self.may_have_changed.store(false, Ordering::Release);
     }
 
     /// Whether the statement may have changed the catalog.
-    pub fn may_have_changed(&self) -> bool {
+    pub(crate) fn may_have_changed(&self) -> bool {
         self.may_have_changed.load(Ordering::Acquire)
     }
 
     /// Whether the query holds an execution slot.
-    pub fn has_slot(&self) -> bool {
+    pub(crate) fn has_slot(&self) -> bool {
         self.has_place.load(Ordering::Relaxed)
     }
 
@@ -190,7 +190,7 @@ impl QueryHandle {
     }
 
     /// The client's address without its port.
-    pub fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &str {
         address(&self.request.host)
     }
 
@@ -207,27 +207,27 @@ impl QueryHandle {
     }
 
     /// Sets the text for the audit log. It must contain no secrets.
-    pub fn set_audited(&self, statement: &str) {
+    pub(crate) fn set_audited(&self, statement: &str) {
         *self.audited.lock() = Some(statement.to_owned());
     }
 
     /// Records whether the statement's Raft command includes its audit log entry.
-    pub fn set_audit_committed(&self, is_committed: bool) {
+    pub(crate) fn set_audit_committed(&self, is_committed: bool) {
         self.is_audit_committed.store(is_committed, Ordering::Release);
     }
 
     /// Whether the statement's audit log entry commits with its change, so that success needs no separate entry.
-    pub fn is_audit_committed(&self) -> bool {
+    pub(crate) fn is_audit_committed(&self) -> bool {
         self.is_audit_committed.load(Ordering::Acquire)
     }
 
     /// The statement text for the audit log.
-    pub fn audited(&self) -> String {
+    pub(crate) fn audited(&self) -> String {
         self.audited.lock().clone().unwrap_or_else(|| self.text().to_owned())
     }
 
     /// The statement text that other users may see.
-    pub fn text(&self) -> &str {
+    pub(crate) fn text(&self) -> &str {
         let Some((text, digest)) = self.statement.get() else { return StatementText::HIDDEN };
         self.masked.get_or_init(|| text.masked(digest)).as_deref().unwrap_or_else(|| text.shown())
     }

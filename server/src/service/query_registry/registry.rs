@@ -34,7 +34,7 @@ const INVALID_LOGIN_GRACE: Duration = Duration::from_secs(3);
 
 /// Query limits and the slow query threshold.
 #[derive(Debug, Clone, Copy)]
-pub struct Options {
+pub(crate) struct Options {
     /// Maximum concurrent queries. Further queries are rejected.
     pub queries_max: usize,
     /// The memory limit for all queries together.
@@ -45,7 +45,7 @@ pub struct Options {
 
 /// The replica's queries. Clones share them.
 #[derive(Debug, Clone)]
-pub struct QueryRegistry(Arc<Inner>);
+pub(crate) struct QueryRegistry(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -72,7 +72,7 @@ fn table(name: &str, columns: Columns, rows: Vec<Row>) -> Result<TableSnapshot, 
 
 impl QueryRegistry {
     /// Creates an empty log.
-    pub fn new(replica: ReplicaId, options: Tunable<Options>) -> Self {
+    pub(crate) fn new(replica: ReplicaId, options: Tunable<Options>) -> Self {
         let memory = Arc::new(SharedMemory::new(options.get().memory_bytes_max));
         Self(Arc::new(Inner {
             replica,
@@ -96,7 +96,7 @@ impl QueryRegistry {
     ///
     /// # Errors
     /// When there are too many.
-    pub fn begin(&self, request: Request) -> Result<Tracked, AdmissionError> {
+    pub(crate) fn begin(&self, request: Request) -> Result<Tracked, AdmissionError> {
         let Inner { replica, options, first, count, statements, memory, .. } = self.0.as_ref();
         memory.set_max(options.get().memory_bytes_max);
         let mut statements = statements.lock();
@@ -130,7 +130,7 @@ impl QueryRegistry {
     ///
     /// # Errors
     /// When the replica or the user has too many.
-    pub fn open_watch(&self, request: Request) -> Result<OpenWatch, TooManyWatches> {
+    pub(crate) fn open_watch(&self, request: Request) -> Result<OpenWatch, TooManyWatches> {
         self.0.watches.open(self.0.replica, self.watch_handle(request))
     }
 
@@ -149,7 +149,7 @@ impl QueryRegistry {
     ///
     /// # Errors
     /// If too many statements are waiting.
-    pub fn admit_waiting(&self, query: &QueryHandle) -> Result<(), AdmissionError> {
+    pub(crate) fn admit_waiting(&self, query: &QueryHandle) -> Result<(), AdmissionError> {
         if query.may_read { Ok(()) } else { Err(Statements::too_many(self.0.replica)) }
     }
 
@@ -157,48 +157,48 @@ impl QueryRegistry {
     ///
     /// # Errors
     /// If no slot is available.
-    pub fn acquire_slot(&self, query: &QueryHandle) -> Result<(), AdmissionError> {
+    pub(crate) fn acquire_slot(&self, query: &QueryHandle) -> Result<(), AdmissionError> {
         self.0.statements.lock().run(self.0.replica, query, self.0.options.get().queries_max)
     }
 
     /// Records how many threads are blocked by ended queries.
-    pub fn set_held(&self, threads: usize) {
+    pub(crate) fn set_held(&self, threads: usize) {
         self.0.statements.lock().held = threads;
     }
 
     /// The reason, if this replica currently rejects queries from all clients.
-    pub fn rejection_reason(&self) -> Option<AdmissionError> {
+    pub(crate) fn rejection_reason(&self) -> Option<AdmissionError> {
         let held = self.0.statements.lock().held;
         (held >= HELD_MAX).then_some(AdmissionError::Held { replica: self.0.replica, threads: held })
     }
 
     /// Whether no statement is in progress.
-    pub fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.0.statements.lock().all.is_empty()
     }
 
     /// The memory budget shared by all queries.
-    pub fn memory(&self) -> &SharedMemory {
+    pub(crate) fn memory(&self) -> &SharedMemory {
         &self.0.memory
     }
 
     /// Registers a connection and assigns its ID.
-    pub fn connect(&self) -> OpenConnection {
+    pub(crate) fn connect(&self) -> OpenConnection {
         self.0.connections.open(self.0.replica)
     }
 
     /// Pins a state for a connection's snapshot transaction.
-    pub fn pin(&self, connection: QueryId, state: Arc<State>) -> Result<(), SnapshotError> {
+    pub(crate) fn pin(&self, connection: QueryId, state: Arc<State>) -> Result<(), SnapshotError> {
         self.0.connections.pin(connection, state)
     }
 
     /// The pinned states.
-    pub fn snapshots(&self) -> &Snapshots {
+    pub(crate) fn snapshots(&self) -> &Snapshots {
         &self.0.connections.snapshots
     }
 
     /// Kills a local query or connection, and returns whether it existed.
-    pub fn kill(&self, Kill { id, connection, only_of }: Kill<'_>) -> bool {
+    pub(crate) fn kill(&self, Kill { id, connection, only_of }: Kill<'_>) -> bool {
         let is_connected = self.0.connections.kill(id, only_of, connection);
         let query = self.0.statements.lock().all.get(&id).cloned();
         let mut is_killed = is_connected;
@@ -213,7 +213,7 @@ impl QueryRegistry {
     }
 
     /// Kills the statements of users who were dropped or whose password changed.
-    pub fn kill_invalid_logins(&self, state: &State) {
+    pub(crate) fn kill_invalid_logins(&self, state: &State) {
         // Skip waiting queries: a lagging replica may not know their user yet.
         let is_gone = |query: &&Arc<QueryHandle>| {
             query.stage() == SENDS_ROWS
@@ -227,7 +227,7 @@ impl QueryRegistry {
     }
 
     /// The [`processlist`] rows for running queries, followers and idle connections.
-    pub fn running(&self) -> Vec<Row> {
+    pub(crate) fn running(&self) -> Vec<Row> {
         let mut idle: BTreeMap<QueryId, _> = self.0.connections.logged_in().into_iter().collect();
         let running = self.queries(self.0.followers.all());
         running.iter().for_each(|(_, query)| drop(idle.remove(&query.id)));
@@ -248,7 +248,7 @@ impl QueryRegistry {
     }
 
     /// Counters for `SHOW STATUS`.
-    pub fn status(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn status(&self) -> Vec<(&'static str, String)> {
         let Inner { started, count, slow_count, statements, connections, .. } = self.0.as_ref();
         vec![
             ("Queries", count.load(Ordering::Relaxed).to_string()),
@@ -261,7 +261,7 @@ impl QueryRegistry {
     }
 
     /// The queries that run, as a table that fits into one push.
-    pub fn running_table(&self) -> Result<TableSnapshot, Invalid> {
+    pub(crate) fn running_table(&self) -> Result<TableSnapshot, Invalid> {
         let running = self.queries(Vec::new());
         let redact = self.0.redacts.load(Ordering::Relaxed);
         let info_bytes_max = processlist::pushed_info_bytes(running.len());
@@ -272,7 +272,7 @@ impl QueryRegistry {
     }
 
     /// Returns the tables of ended queries that changed after `since`, the mark of the last acknowledged push.
-    pub fn history_tables(&self, since: HistoryMark) -> Result<(Vec<TableSnapshot>, HistoryMark), Invalid> {
+    pub(crate) fn history_tables(&self, since: HistoryMark) -> Result<(Vec<TableSnapshot>, HistoryMark), Invalid> {
         let (slow, summaries) = (self.0.slow.lock(), self.0.summaries.lock());
         let redact = self.0.redacts.load(Ordering::Relaxed);
         let since = if since.redact == redact { since } else { HistoryMark::default() };
@@ -308,7 +308,7 @@ impl QueryRegistry {
 
 /// The versions of the query log's tables in an acknowledged push.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct HistoryMark {
+pub(crate) struct HistoryMark {
     redact: bool,
     slow: Option<u64>,
     summaries: Option<u64>,
@@ -316,7 +316,7 @@ pub struct HistoryMark {
 
 /// Keeps a query registered until dropped.
 #[derive(Debug)]
-pub struct Tracked {
+pub(crate) struct Tracked {
     log: QueryRegistry,
     query: Arc<QueryHandle>,
     is_withdrawn: bool,
@@ -324,17 +324,17 @@ pub struct Tracked {
 
 impl Tracked {
     /// The shared handle to the query.
-    pub fn query(&self) -> &Arc<QueryHandle> {
+    pub(crate) fn query(&self) -> &Arc<QueryHandle> {
         &self.query
     }
 
     /// Unregisters the query without recording it.
-    pub fn withdraw(mut self) {
+    pub(crate) fn withdraw(mut self) {
         self.is_withdrawn = true;
     }
 
     /// Marks the query as successful.
-    pub fn finish(self) {
+    pub(crate) fn finish(self) {
         self.query.end.set(End::Finished);
     }
 }

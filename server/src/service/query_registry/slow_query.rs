@@ -41,7 +41,7 @@ const TEXT_BYTES_MAX: usize = 2048;
 
 /// A ring buffer of recent slow queries.
 #[derive(Debug, Default)]
-pub struct SlowQueries {
+pub(crate) struct SlowQueries {
     /// The original and the redacted form of each row, so that enabling redaction also covers earlier queries.
     rows: VecDeque<(Row, Row)>,
     changes: u64,

@@ -19,8 +19,7 @@ const BYTES_MAX: u64 = 512 << 20;
 
 /// Why a snapshot is unavailable.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum SnapshotError {
+pub(crate) enum SnapshotError {
     /// There is no room for another revision.
     #[error(
         "snapshot transactions on this replica would exceed {} MiB; retry after another one ends, or use another \
@@ -45,7 +44,7 @@ struct Pinned {
 
 /// The snapshots of one replica. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Snapshots(Arc<Mutex<BTreeMap<QueryId, Pinned>>>);
+pub(crate) struct Snapshots(Arc<Mutex<BTreeMap<QueryId, Pinned>>>);
 
 impl Snapshots {
     /// Pins a state for a connection, in place of its previous one. A failure keeps the previous one.
@@ -64,7 +63,7 @@ impl Snapshots {
     }
 
     /// The state that a connection has pinned.
-    pub fn get(&self, connection: QueryId) -> Result<Arc<State>, SnapshotError> {
+    pub(crate) fn get(&self, connection: QueryId) -> Result<Arc<State>, SnapshotError> {
         self.0.lock().get(&connection).map(|pinned| Arc::clone(&pinned.state)).ok_or(SnapshotError::Expired)
     }
 
@@ -74,7 +73,7 @@ impl Snapshots {
     }
 
     /// Releases the snapshots that are too old at `now`.
-    pub fn expire(&self, now: Instant) {
+    pub(crate) fn expire(&self, now: Instant) {
         let is_expired = |_: &QueryId, pinned: &mut Pinned| now.saturating_duration_since(pinned.since) >= AGE_MAX;
         let _expired: Vec<_> = self.0.lock().extract_if(.., is_expired).collect();
     }

@@ -102,7 +102,7 @@ impl Spread {
 
 /// Statement summaries for the current and previous windows.
 #[derive(Debug, Default)]
-pub struct Summaries {
+pub(crate) struct Summaries {
     current: Window,
     before: Window,
     changes: u64,

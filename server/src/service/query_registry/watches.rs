@@ -21,7 +21,7 @@ const USER_WATCHES_MAX: usize = 32;
 #[error(
     "replica {replica} already serves {max} watches{scope}; end some (see SHOW PROCESSLIST) or use another replica"
 )]
-pub struct TooManyWatches {
+pub(crate) struct TooManyWatches {
     replica: ReplicaId,
     max: usize,
     scope: String,
@@ -70,19 +70,19 @@ impl Watches {
 
 /// A watch's registration. Dropping it removes the watch from the process list.
 #[derive(Debug)]
-pub struct OpenWatch {
+pub(crate) struct OpenWatch {
     watches: Watches,
     handle: Arc<QueryHandle>,
 }
 
 impl OpenWatch {
     /// The handle that is listed and killed.
-    pub fn handle(&self) -> &QueryHandle {
+    pub(crate) fn handle(&self) -> &QueryHandle {
         &self.handle
     }
 
     /// Records how many threads the watch would keep busy, and returns that number for all watches, including this one.
-    pub fn report_load(&self, load: f64) -> Vec<f64> {
+    pub(crate) fn report_load(&self, load: f64) -> Vec<f64> {
         let mut all = self.watches.0.lock();
         all.entry(self.handle.id).and_modify(|entry| entry.load = load);
         all.values().map(|entry| entry.load).collect()

@@ -4,9 +4,8 @@
 
 use unum_catalog::level_of_builtin_rule;
 use unum_catalog::rules::RULES_MAX;
-use unum_proto::model::FeatureLevel;
+use unum_proto::stored::BuiltinAdditions;
 use unum_proto::stored::rule_step::Kind as Step;
-use unum_proto::stored::{BuiltinAdditions, RuleDefinitions};
 use unum_raft::Group;
 use unum_sql::rules::builtin_definitions;
 
@@ -28,9 +27,9 @@ pub(super) async fn install(group: &Group) {
         }
     };
     rules.retain(|rule| {
-let introduced = level_of_builtin_rule(&rule.name);
-installed < introduced && introduced <= level
-});
+        let introduced = level_of_builtin_rule(&rule.name);
+        installed < introduced && introduced <= level
+    });
     let mut names: Vec<_> = rules.iter().map(|rule| rule.name.clone()).collect();
     let step = Step::AddBuiltins(BuiltinAdditions { from_level: installed.get(), to_level: level.get(), rules });
     if propose(group, step).await {

@@ -18,7 +18,6 @@ use tokio::time::Instant;
 use unum_catalog::State;
 use unum_catalog::rules::Rules;
 use unum_common::{clock, ticker};
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{Rule, RuleResults, UnsampledResults};
 use unum_raft::Group;

@@ -15,7 +15,6 @@ pub(super) use self::urgent::RULE as URGENT_RULE;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
 use unum_catalog::Proposal;
 use unum_common::clock;
 use unum_common::tasks::TaskGroup;
@@ -23,8 +22,6 @@ use unum_proto::stored::Rule;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_raft::Group;
 
-use crate::service::alerts;
-use crate::service::cluster::peer_monitor::PeerMonitor;
 use crate::service::history::HistoryService;
 use crate::service::proposal::try_commit;
 use crate::service::query::QueryService;

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 use unum_catalog::State;
 use unum_catalog::rules::identity;
 use unum_common::{clock, ticker};
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{Rule, RuleResult, RuleStatus, UnsampledResults};
 use unum_raft::Group;

@@ -9,8 +9,7 @@ use crate::service::query_registry::TooManyWatches;
 
 /// Why a watch did not start, or ended.
 #[derive(Debug, Clone, thiserror::Error)]
-#[non_exhaustive]
-pub enum Error {
+pub(crate) enum Error {
     /// The request was rejected, a run failed, or the watch was killed.
     #[error(transparent)]
     Query(#[from] query::Error),

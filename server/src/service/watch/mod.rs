@@ -19,14 +19,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use unum_proto::model::{Consistency, Diagnostic, Query, ResultFooter, ResultHeader};
+use unum_proto::model::{Consistency, Query, ResultFooter, ResultHeader};
 use unum_sdk::multiset::Multiset;
 use unum_sql::watch::{HeldMemory, select_digest};
 
-pub use self::error::Error;
-pub use self::pacing::Interval;
+pub(crate) use self::error::Error;
+pub(crate) use self::pacing::Interval;
 use self::result::ClientResult;
-pub use self::token::ResumeToken;
+pub(crate) use self::token::ResumeToken;
 use crate::service::auth::principal::Requester;
 use crate::service::query::{self, QueryService};
 use crate::service::query_registry::OpenWatch;
@@ -40,7 +40,7 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a client asks for.
 #[derive(Debug)]
-pub struct Request {
+pub(crate) struct Request {
     /// The watched query. Its timeout applies to each run, and its consistency level is ignored.
     pub query: Query,
     /// The time between runs.
@@ -51,7 +51,7 @@ pub struct Request {
 
 /// The outcome of one run.
 #[derive(Debug)]
-pub struct Batch {
+pub(crate) struct Batch {
     /// The revision, replica and node counts.
     pub header: ResultHeader,
     /// The size of the whole result, and its warnings.
@@ -68,7 +68,7 @@ pub struct Batch {
 
 /// An open watch. Dropping it ends the watch. It must not be used after an error or a cancelled call.
 #[derive(Debug)]
-pub struct Watch {
+pub(crate) struct Watch {
     queries: Arc<QueryService>,
     request: Request,
     requester: Requester,
@@ -84,7 +84,7 @@ pub struct Watch {
 impl Watch {
     /// Lists the watch in the process list and passes a read barrier, without running the query. `stop` ends the watch
     /// at shutdown.
-    pub async fn open(
+    pub(crate) async fn open(
         queries: Arc<QueryService>,
         mut request: Request,
         mut requester: Requester,
@@ -105,23 +105,13 @@ impl Watch {
         requester.connection = Some(listed.handle().id);
         let memory = HeldMemory::new(&listed.handle().memory);
         let (due, idle_stage) = (Instant::now(), "starting");
-        let watch = Self {
-            queries,
-            request,
-            requester,
-            listed,
-            stop,
-            held: None,
-            memory,
-            due,
-            idle_stage,
-        };
+        let watch = Self { queries, request, requester, listed, stop, held: None, memory, due, idle_stage };
         watch.unless_ended(watch.pass_barrier()).await??;
         Ok(watch)
     }
 
     /// Waits until the next run is due, and runs the query.
-    pub async fn next(&mut self) -> Result<Batch, Error> {
+    pub(crate) async fn next(&mut self) -> Result<Batch, Error> {
         self.listed.handle().set_stage(self.idle_stage);
         self.unless_ended(tokio::time::sleep_until(self.due)).await?;
         let tick = Instant::now();
@@ -152,7 +142,7 @@ impl Watch {
     }
 
     /// Awaits the sending of a batch, unless the client is too slow or the watch ends first.
-    pub async fn deliver<T>(&self, sending: impl Future<Output = T>) -> Result<T, Error> {
+    pub(crate) async fn deliver<T>(&self, sending: impl Future<Output = T>) -> Result<T, Error> {
         self.listed.handle().set_stage("sending changes");
         let sent = self.unless_ended(tokio::time::timeout(DELIVERY_TIMEOUT, sending)).await?;
         sent.map_err(|_| Error::SlowClient(DELIVERY_TIMEOUT))

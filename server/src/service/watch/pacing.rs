@@ -14,14 +14,14 @@ pub(super) const THREADS_MAX: f64 = 0.5;
 
 /// A validated interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Interval(pub(super) Duration);
+pub(crate) struct Interval(pub(super) Duration);
 
 impl Interval {
     /// `None` selects the default.
     ///
     /// # Errors
     /// If it is out of range.
-    pub fn from_ms(ms: Option<u32>) -> Result<Self, Invalid> {
+    pub(crate) fn from_ms(ms: Option<u32>) -> Result<Self, Invalid> {
         match ms.unwrap_or(INTERVAL_MS_DEFAULT) {
             ms @ INTERVAL_MS_MIN..=INTERVAL_MS_MAX => Ok(Self(Duration::from_millis(ms.into()))),
             ms => Err(Invalid::new(

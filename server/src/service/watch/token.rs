@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 
 /// Identifies the result that a client holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ResumeToken {
+pub(crate) struct ResumeToken {
     pub(super) cluster: ClusterId,
     pub(super) revision: u64,
     pub(super) hash: u128,

@@ -20,13 +20,13 @@ use unum_proto::model::{
 };
 use unum_raft::{Group, StateReader};
 
-pub use self::nodes::NodeReservation;
+pub(crate) use self::nodes::NodeReservation;
 use self::nodes::PendingNodes;
 use crate::service::builtin_tables::replica_named;
 
 /// Quotas and rate limits set by the operator.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub(crate) struct Limits {
     /// Maximum nodes in the catalog.
     pub nodes: usize,
     /// Maximum tables in the catalog.
@@ -54,7 +54,7 @@ const USAGE_CACHE_TTL: Duration = Duration::from_secs(2);
 
 /// The limits and the usage tracked against them.
 #[derive(Debug)]
-pub struct Quotas {
+pub(crate) struct Quotas {
     limits: Tunable<Limits>,
     of_addresses: AddressUsage,
     coming: PendingNodes,
@@ -62,13 +62,13 @@ pub struct Quotas {
 
 impl Quotas {
     /// Creates quotas with no usage tracked yet.
-    pub fn new(limits: Tunable<Limits>) -> Self {
+    pub(crate) fn new(limits: Tunable<Limits>) -> Self {
         Self { limits, of_addresses: AddressUsage::default(), coming: PendingNodes::default() }
     }
 
     /// Checks each push against the node limit and returns any rejection reasons. Admitted new nodes count toward the
     /// limit until the guard is dropped.
-    pub fn admit<'a>(
+    pub(crate) fn admit<'a>(
         &self,
         pushes: impl Iterator<Item = &'a Push>,
         state: &StateReader,
@@ -78,7 +78,7 @@ impl Quotas {
 
     /// Prepares a push for proposal by removing tables that exceed a quota. Replicas' self-reports have their own
     /// limits.
-    pub fn stamped(&self, push: Push, state: &State, group: &Group) -> StampedPush {
+    pub(crate) fn stamped(&self, push: Push, state: &State, group: &Group) -> StampedPush {
         let key = &push.node.key;
         if key.node_type.as_str() == REPLICA_TYPE
             && replica_named(key.id.as_str()).is_some_and(|replica| group.has_member(replica))
@@ -91,7 +91,7 @@ impl Quotas {
     }
 
     /// Like [`Quotas::stamped`], and tells `apply` how much the deltas may add.
-    pub fn stamped_with_deltas(&self, push: DeltaPush, state: &State, group: &Group) -> (StampedPush, Deltas) {
+    pub(crate) fn stamped_with_deltas(&self, push: DeltaPush, state: &State, group: &Group) -> (StampedPush, Deltas) {
         let stamped = self.stamped(push.push, state, group);
         let room =
             if push.deltas.is_empty() { 0 } else { self.available_bytes(&stamped.push, &push.deltas, state, group) };
@@ -155,12 +155,12 @@ fn new_columns<'a>(table: &'a TableSnapshot, state: &'a State) -> impl Iterator<
 
 impl Limits {
     /// Returns a rejection reason if the node would exceed the node limit.
-    pub fn over_nodes(&self, state: &State, node: &NodeDescription) -> Option<String> {
+    pub(crate) fn over_nodes(&self, state: &State, node: &NodeDescription) -> Option<String> {
         nodes::over(self.nodes, state, node, &BTreeMap::new())
     }
 
     /// Enforces the per-node and per-address push rate limits.
-    pub fn check_rates(&self, rates: &RateLimiter, node: &NodeKey, address: &str) -> Result<(), PushRetry> {
+    pub(crate) fn check_rates(&self, rates: &RateLimiter, node: &NodeKey, address: &str) -> Result<(), PushRetry> {
         let now = Instant::now();
         let over = |who: String, limit: u32, setting: &str, wait: Duration| PushRetry {
             message: format!(

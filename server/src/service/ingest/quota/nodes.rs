@@ -15,7 +15,7 @@ pub(super) struct PendingNodes(Mutex<BTreeMap<NodeKey, String>>);
 
 /// A guard that reserves quota for new nodes while their pushes are in flight.
 #[derive(Debug)]
-pub struct NodeReservation<'a> {
+pub(crate) struct NodeReservation<'a> {
     coming: &'a PendingNodes,
     nodes: Vec<NodeKey>,
 }

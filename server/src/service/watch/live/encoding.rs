@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use unum_proto::model::{Diagnostic, ResultFooter, ResultHeader};
+use unum_proto::model::{ResultFooter, ResultHeader};
 
 use super::delta::Delta;
 use crate::service::watch::{Error, ResumeToken};

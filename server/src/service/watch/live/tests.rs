@@ -277,8 +277,7 @@ async fn versions_that_stalled_followers_hold_are_dropped_beyond_a_limit() {
     let model = take(&mailbox).unwrap().version;
     let mut retired = Retired::default();
     let held = [(); 3].map(|()| {
-        let summary =
-            encoding::Summary { footer: model.summary.footer.clone(), ..model.summary };
+        let summary = encoding::Summary { footer: model.summary.footer.clone(), ..model.summary };
         let large =
             version::Version::after(None, (model.rows.schema_ref(), &[]), summary, &|_| model.memory.another(30 << 20))
                 .unwrap();
