@@ -25,7 +25,6 @@ pub async fn rows(client: &Client, sql: &str) -> anyhow::Result<Vec<String>> {
 /// A client of a cluster that takes only manual samples, and whose built-in rules are disabled.
 pub async fn without_builtin_rules(cluster: &Cluster) -> anyhow::Result<Client> {
     let client = cluster.client_of_all()?;
-    client.finalize_upgrade().await?;
     client.query("ALTER HISTORY OFF").await?;
     // Use a long interval, because rules run once per interval even without samples.
     client.query("ALTER HISTORY INTERVAL 1 DAY").await?;

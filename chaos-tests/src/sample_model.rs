@@ -34,7 +34,6 @@ impl Model {
     /// Turns automatic samples off, so that the model knows all samples.
     pub async fn new(cluster: &Cluster) -> anyhow::Result<Self> {
         let client = cluster.client_of_all()?;
-        client.finalize_upgrade().await?;
         client.query("ALTER HISTORY OFF").await?;
         let publishers = NODES.map(|node| publisher(&client, node)).into();
         let (current, samples) = Default::default();

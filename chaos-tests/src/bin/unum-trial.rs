@@ -14,7 +14,7 @@ use unum_chaos_tests::sql_diff;
 use unum_chaos_tests::sql_diff::generate::Kind;
 use unum_chaos_tests::sql_diff::runner::{Reference, Runner};
 use unum_chaos_tests::sql_diff::{corpus, mariadb};
-use unum_chaos_tests::trials::{ALL, Case, Trial, current_case_name};
+use unum_chaos_tests::trials::{ALL, Case, Trial};
 
 const USAGE: u8 = 2;
 
@@ -175,7 +175,6 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Run { trial: name, case, slice, seed } => {
             let trial =
                 Trial::named(&name).with_context(|| format!("unknown trial {name:?}; see `unum-trial list`"))?;
-            let case = case.map(|name| current_case_name(&name).to_owned());
             let is_known = |wanted: &String| trial.cases.iter().any(|case| case.name == wanted);
             if let Some(unknown) = case.as_ref().filter(|wanted| !is_known(wanted)) {
                 anyhow::bail!("{name} has no case {unknown:?}; see `unum-trial list`");

@@ -115,18 +115,17 @@ impl Fixture {
         Ok(())
     }
 
-    /// Starts the replica, performs a write, and verifies that a release at feature level `released` could still open
-    /// the data directory.
-    pub async fn verify_rollback_is_possible(&mut self, released: FeatureLevel) -> anyhow::Result<()> {
-        self.cluster.start_all().await?;
-        self.unum(&["sql", "-e", "CREATE ROLE written; DROP ROLE written"])?;
-        let level = self.cluster.client(1)?.upgrade_status().await?.feature_level;
-        self.cluster.stop(1)?;
-        let report = self.check()?;
-        ensure!(
-            level == released && report.contains(&format!("data format {}", released.get() + 3)),
-            "upgraded without finalizing:\n{report}"
-        );
+    /// Replaces the stopped replica's directory with a restore of the fixture's file `backup`.
+    pub fn restore(&mut self, backup: &str) -> anyhow::Result<()> {
+        self.cluster.wipe(1)?;
+        let restored = self.cluster.run_offline(&[
+            "restore",
+            &self.path(backup).to_string_lossy(),
+            "--id=1",
+            &format!("--data-dir={}", self.cluster.member(1).data_dir.display()),
+            &format!("--initial-cluster={}", self.cluster.initial_cluster()),
+        ])?;
+        ensure!(restored.code == Some(0), "{restored:?}");
         Ok(())
     }
 

@@ -93,7 +93,6 @@ async fn add_problem(client: &Client, name: &str) -> anyhow::Result<Publisher> {
     node.ttl_ms = 600_000;
     let mut node = client.publisher(node);
     node.push(counter(11)).await?;
-    client.finalize_upgrade().await?;
     client.query(&format!("CREATE RULE {name} SEVERITY CRITICAL {HIGH_COUNTER} AND node_id = '{name}'")).await?;
     Ok(node)
 }

@@ -30,7 +30,6 @@ const PAYLOAD_BYTES: usize = 1_000;
 /// Turns history off, because samples intentionally retain removed rows and have their own size limit.
 async fn without_history(cluster: &Cluster) -> anyhow::Result<()> {
     let client = cluster.client_of_all()?;
-    client.finalize_upgrade().await?;
     client.query("ALTER HISTORY OFF").await?;
     Ok(())
 }

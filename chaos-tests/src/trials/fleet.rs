@@ -126,7 +126,6 @@ async fn cost_per_reading(_: u64) -> anyhow::Result<()> {
     for node in NODES.repeat(ROUNDS) {
         let cluster = Cluster::start(3).await?;
         let client = cluster.client_of_all()?;
-        client.finalize_upgrade().await?;
         client.query("ALTER HISTORY ON").await?;
         let metrics: Vec<_> = cluster.members.iter().map(|member| member.http_addr.as_str()).collect();
         let (endpoints, metrics) = (cluster.endpoints().join(","), metrics.join(","));

@@ -35,7 +35,6 @@ const TIME_DUCKDB: &str = "import duckdb, os, statistics, sys, timeit; os.chdir(
 async fn manual_cluster() -> anyhow::Result<(Cluster, Client)> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?.with_timeout(Duration::from_secs(120));
-    client.finalize_upgrade().await?;
     client.query("ALTER HISTORY OFF").await?;
     Ok((cluster, client))
 }

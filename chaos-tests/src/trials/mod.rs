@@ -7,7 +7,6 @@
 //! A case that cannot run on this host calls `cannot_run` and counts as skipped, never as passed.
 
 mod alerts;
-mod aliases;
 mod chaos;
 mod config;
 mod disk;
@@ -40,7 +39,6 @@ mod trial;
 mod upgrade;
 mod wan;
 
-pub use aliases::current_case_name;
 pub use trial::{Case, Tally, Tier, Trial};
 
 pub const ALL: &[Trial] = &[

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use unum_client::{BackupOptions, Address, Change};
+use unum_client::{Address, BackupOptions, Change};
 
 use super::trial::{Trial, case};
 use crate::checker::{Verdict, check};

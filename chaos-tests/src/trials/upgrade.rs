@@ -1,8 +1,9 @@
 //! A rolling upgrade from the previous release under load, and planted bugs that the release fixtures must expose.
 //!
-//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 0.4.0 (c9d87a92).
+//! `UNUM_PREVIOUS_RELEASE` is the directory with `unumd` and `unum` of release 0.5.0 (26150cc7).
+//! `UNUM_RELEASE_BELOW_FLOOR` has `unumd` of release 0.4.0 (c9d87a92).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -10,7 +11,7 @@ use unum_client::FeatureLevel;
 
 use super::trial::{Trial, cannot_run, case};
 use crate::checker::{Verdict, check};
-use crate::harness::cluster::{Cluster, Process, Setup, binary, until};
+use crate::harness::cluster::{Cluster, Process, Setup, WAIT_TIMEOUT, binary, until};
 use crate::harness::fails_with;
 use crate::harness::host::print_line;
 use crate::harness::release::{Fixture, connection_flags, succeed};
@@ -22,17 +23,23 @@ use crate::workload::{Traffic, Workload};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "upgrade",
-    about: "a rolling upgrade, rollback and finalization under load",
+    about: "a rolling upgrade and a rollback under load",
     cases: &[
         case!(Area 60 reworded_refusal_is_found),
-        case!(Area 60 ungated_command_is_found),
         case!(Manual 600 rolling),
         case!(Manual 600 rolling_with_tls),
+        case!(Manual 600 rolling_from_below_the_floor),
+        case!(Manual 300 leader_dies_during_the_raise),
+        case!(Manual 300 raise_with_one_member_down),
+        case!(Manual 120 replica_exits_beside_a_member_below_the_floor),
     ],
 };
 
 const PREVIOUS_RELEASE: &str = "UNUM_PREVIOUS_RELEASE";
-const PREVIOUS_LEVEL: FeatureLevel = FeatureLevel::V4;
+const RELEASE_BELOW_FLOOR: &str = "UNUM_RELEASE_BELOW_FLOOR";
+
+/// The release whose backup the previous release restores at the level below the floor.
+const BACKUP_BELOW_FLOOR: &str = "c9d87a92";
 
 /// A short log, so that a restarted replica needs a Raft snapshot from the leader.
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
@@ -40,8 +47,8 @@ const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept 
 const WORKLOAD: Workload =
     Workload { writers: 4, duplicating: 1, readers: 3, watchers: 0, removed: 1, changers: 1, agents_die: true };
 
-/// Opens a data directory at feature level 1, with the planted `bug` enabled if given. The planted bugs trigger only if
-/// a rejection is stored as text and no initial feature level is stored.
+/// Opens a data directory at feature level 1, with the planted `bug` enabled if given. The bug triggers only if a
+/// rejection is stored as text.
 fn fixture_with(bug: Option<&str>) -> anyhow::Result<Fixture> {
     cannot_run(binary(planted::UNUMD).err().map(|error| error.to_string()))?;
     let env = bug.map(|bug| (planted::VARIABLE.to_owned(), bug.to_owned())).into_iter().collect();
@@ -53,18 +60,121 @@ async fn reworded_refusal_is_found(_: u64) -> anyhow::Result<()> {
     fails_with(fixture_with(Some("reword-refusal"))?.verify_hashes(), "state hashes")
 }
 
-async fn ungated_command_is_found(_: u64) -> anyhow::Result<()> {
-    fixture_with(None)?.verify_rollback_is_possible(FeatureLevel::V1).await?;
-    let mut planted = fixture_with(Some("ungated-command"))?;
-    fails_with(planted.verify_rollback_is_possible(FeatureLevel::V1).await, "without finalizing")
-}
-
 async fn rolling(seed: u64) -> anyhow::Result<()> {
-    Upgrade::start(seed, false).await?.run(seed).await
+    Upgrade::start(at_the_floor(false).await?, seed).await?.roll_forward_back_and_forward().await
 }
 
 async fn rolling_with_tls(seed: u64) -> anyhow::Result<()> {
-    Upgrade::start(seed, true).await?.run(seed).await
+    Upgrade::start(at_the_floor(true).await?, seed).await?.roll_forward_back_and_forward().await
+}
+
+async fn rolling_from_below_the_floor(seed: u64) -> anyhow::Result<()> {
+    Upgrade::start(below_the_floor().await?, seed).await?.roll_forward_back_and_forward().await
+}
+
+/// The seed selects the moment of the crash.
+async fn leader_dies_during_the_raise(seed: u64) -> anyhow::Result<()> {
+    let mut upgrade = Upgrade::start(below_the_floor().await?, seed).await?;
+    upgrade.cluster.make_leader(1).await?;
+    upgrade.cluster.stop(2)?;
+    upgrade.install(Version::New)?;
+    upgrade.cluster.spawn(2)?;
+
+    // The raise takes a few milliseconds, so `until` would poll too rarely.
+    let begins = async {
+        while !upgrade.cluster.log(2).contains("raising the feature level") {
+            tokio::time::sleep(Duration::from_micros(200)).await;
+        }
+    };
+    tokio::time::timeout(WAIT_TIMEOUT, begins).await.context("the raise does not begin")?;
+    let delay = Duration::from_millis(seed % 8 * 2);
+    tokio::time::sleep(delay).await;
+    upgrade.cluster.kill(1)?;
+    let was_raised = upgrade.cluster.log(2).contains("feature level raised");
+    print_line(&format!("killed the leader {delay:?} into the raise; it had ended: {was_raised}"));
+
+    upgrade.cluster.wait_until_answers(2).await?;
+    upgrade.verify_level(FeatureLevel::FLOOR).await?;
+    upgrade.restart(1, Version::Old).await?;
+    upgrade.verify_service().await?;
+    upgrade.finish().await
+}
+
+async fn raise_with_one_member_down(seed: u64) -> anyhow::Result<()> {
+    let mut upgrade = Upgrade::start(below_the_floor().await?, seed).await?;
+    upgrade.cluster.kill(1)?;
+    upgrade.replace(2, Version::New).await?;
+    upgrade.verify_level(FeatureLevel::FLOOR).await?;
+    upgrade.restart(1, Version::Old).await?;
+    upgrade.verify_service().await?;
+    upgrade.finish().await
+}
+
+async fn replica_exits_beside_a_member_below_the_floor(_: u64) -> anyhow::Result<()> {
+    let old = release_dir(RELEASE_BELOW_FLOOR)?.join("unumd").display().to_string();
+    let mut cluster = Cluster::prepare_with(Setup { unumd: old.clone(), ..Setup::plain(3, "") })?;
+    cluster.start_all().await?;
+    cluster.client_of_all()?.query("CREATE SAMPLE").await?;
+    cluster.stop(3)?;
+    let data_dir = format!("--data-dir={}", cluster.member(3).data_dir.display());
+    let check = || succeed(Path::new(&old), &["check".to_owned(), data_dir.clone()]);
+    let before = check()?;
+
+    // Neither an upgraded member nor a joining replica runs.
+    cluster.set_program("unumd");
+    cluster.spawn(3)?;
+    cluster.join(4)?;
+    for id in [3, 4] {
+        let (code, log) = cluster.wait_until_ended(id).await?;
+        let has_remedy = log.contains("runs version 0.4.0") && log.contains("upgrade every replica to 0.5.0 first");
+        ensure!(code == Some(78) && has_remedy, "replica {id} exited with {code:?}: {log}");
+    }
+    let after = check()?;
+    ensure!(after == before, "{BROKEN}: the directory changed from\n{before}\nto\n{after}");
+
+    cluster.set_program(&old);
+    cluster.spawn(3)?;
+    cluster.wait_until_answers(3).await?;
+    let level = cluster.client(3)?.upgrade_status().await?.feature_level;
+    ensure!(level < FeatureLevel::FLOOR, "{BROKEN}: the level was raised to {level}");
+    Ok(())
+}
+
+/// The directory that the environment variable names.
+fn release_dir(variable: &str) -> anyhow::Result<PathBuf> {
+    let dir = std::env::var_os(variable);
+    cannot_run(dir.is_none().then(|| format!("set {variable}; see docs/design/compatibility.md")))?;
+    Ok(std::fs::canonicalize(dir.unwrap_or_default())?)
+}
+
+fn previous_setup(size: u64) -> anyhow::Result<Setup> {
+    let unumd = release_dir(PREVIOUS_RELEASE)?.join("unumd").display().to_string();
+    Ok(Setup { unumd, ..Setup::plain(size, CONFIG) })
+}
+
+/// A new cluster of the previous release.
+async fn at_the_floor(secured: bool) -> anyhow::Result<Cluster> {
+    let mut cluster = Cluster::prepare_with(Setup { certificates: secured, encrypted: secured, ..previous_setup(3)? })?;
+    cluster.start_all().await?;
+    Ok(cluster)
+}
+
+/// A cluster of the previous release whose own upgrade was never finalized.
+async fn below_the_floor() -> anyhow::Result<Cluster> {
+    let mut fixture = Fixture::open_with(BACKUP_BELOW_FLOOR, "plain", previous_setup(1)?)?;
+    fixture.restore("backup")?;
+    let mut cluster = fixture.cluster;
+    cluster.start_all().await?;
+    for id in [2, 3] {
+        cluster.join(id)?;
+        cluster.wait_until_answers(id).await?;
+        let promote = ["member", "promote", &id.to_string(), "--force"];
+        until("the learner is promoted", async || cluster.unum(&promote).ok().filter(|done| done.code == Some(0)))
+            .await?;
+    }
+    let level = cluster.client(1)?.upgrade_status().await?.feature_level;
+    ensure!(level < FeatureLevel::FLOOR, "the cluster starts at level {level}");
+    Ok(cluster)
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -83,29 +193,18 @@ struct Upgrade {
 }
 
 impl Upgrade {
-    /// Starts three old replicas, the load, and one agent of each version.
-    async fn start(seed: u64, secured: bool) -> anyhow::Result<Self> {
-        let previous = std::env::var_os(PREVIOUS_RELEASE);
-        cannot_run(previous.is_none().then(|| format!("set {PREVIOUS_RELEASE}; see docs/design/compatibility.md")))?;
-        let previous = std::fs::canonicalize(previous.unwrap_or_default())?;
-        let unumd = previous.join("unumd").display().to_string();
-        let mut cluster = Cluster::prepare_with(Setup {
-            unumd,
-            certificates: secured,
-            encrypted: secured,
-            ..Setup::plain(3, CONFIG)
-        })?;
-        cluster.start_all().await?;
+    /// Starts the load, and one agent of each version.
+    async fn start(cluster: Cluster, seed: u64) -> anyhow::Result<Self> {
+        let previous = release_dir(PREVIOUS_RELEASE)?;
         let replicas: Vec<_> = cluster.members.iter().map(|member| (member.id, member.addr.clone())).collect();
         let traffic = Traffic::start(&replicas, user(&cluster).await?.as_ref(), WORKLOAD, seed)?;
         let mut this = Self { cluster, previous, traffic, agents: Vec::new(), round: 0 };
-        // Create `orders` first, so that the state machine's `apply` rejects the agents' version of the table and
-        // stores the reason.
-        let rows = this.cluster.dir().join("orders.csv");
+        // Create `journal` as append-only, so that `apply` rejects the agents' snapshots and stores the reason.
+        let rows = this.cluster.dir().join("journal.csv");
         std::fs::write(&rows, "n\n1\n")?;
         this.unum(
             Version::Old,
-            &["push", "--node-type=file", "--id=a", "--table=orders", "--file", &rows.to_string_lossy()],
+            &["push", "--node-type=file", "--id=a", "--table=journal", "--append", "--file", &rows.to_string_lossy()],
         )?;
         for (id, version) in [("old", Version::Old), ("new", Version::New)] {
             let file = this.cluster.dir().join(format!("{id}.toml"));
@@ -117,7 +216,7 @@ impl Upgrade {
                 id,
                 "--interval=1s",
                 "--every=1s",
-                "--table=orders=printf 'n,status\\n1,new\\n'",
+                "--table=journal=printf 'n\\n1\\n'",
                 "--config-file",
                 &file.to_string_lossy(),
             ])?;
@@ -127,7 +226,7 @@ impl Upgrade {
         Ok(this)
     }
 
-    async fn run(mut self, seed: u64) -> anyhow::Result<()> {
+    async fn roll_forward_back_and_forward(mut self) -> anyhow::Result<()> {
         self.unum(Version::Old, &["sql", "-e", "CREATE COLLECTOR c ON TYPE agent EVERY '1m' AS 'SELECT 1 AS n'"])?;
         // In each pass, the first replica gets a snapshot from a leader of the other version.
         for version in [Version::New, Version::Old, Version::New] {
@@ -136,7 +235,7 @@ impl Upgrade {
                 if id == 1 {
                     continue;
                 }
-                fails_with(self.unum(Version::New, &["upgrade", "finalize"]), "first upgrade replica")?;
+                self.verify_level(FeatureLevel::FLOOR).await?;
                 for leader in [id, 1] {
                     self.cluster.make_leader(leader).await?;
                     self.verify_service().await.with_context(|| format!("{id} is {version:?}, {leader} leads"))?;
@@ -144,11 +243,11 @@ impl Upgrade {
             }
             self.verify_service().await?;
         }
-        self.finalize_with_a_crash(seed).await?;
-        self.verify_service().await?;
-        self.verify_old_binary_is_fenced().await?;
-        self.verify_service().await?;
+        self.finish().await
+    }
 
+    /// Stops the load, and checks its history.
+    async fn finish(self) -> anyhow::Result<()> {
         let history = self.traffic.stop().await?;
         self.cluster.verify_equal_states().await.context(BROKEN)?;
         let (verdict, covered) = (check(&history), Coverage::of(&history));
@@ -181,6 +280,19 @@ impl Upgrade {
         Ok(())
     }
 
+    /// Starts a stopped replica.
+    async fn restart(&mut self, id: u64, version: Version) -> anyhow::Result<()> {
+        self.install(version)?;
+        self.cluster.spawn(id)?;
+        self.cluster.wait_until_answers(id).await
+    }
+
+    async fn verify_level(&self, expected: FeatureLevel) -> anyhow::Result<()> {
+        let client = self.cluster.client_of_all()?;
+        let is_reached = async || client.upgrade_status().await.ok().filter(|status| status.feature_level == expected);
+        until(&format!("the cluster is at level {expected}"), is_reached).await.map(drop)
+    }
+
     /// Restarts a replica with another binary. Replica 3 stays down until it needs a Raft snapshot.
     async fn replace(&mut self, id: u64, version: Version) -> anyhow::Result<()> {
         ensure!(self.cluster.stop(id)? == Some(0), "replica {id} did not stop cleanly");
@@ -191,9 +303,7 @@ impl Upgrade {
             until("the log is purged", async || client.query(&purged).await.ok().filter(|rows| rows.row_count() == 2))
                 .await?;
         }
-        self.install(version)?;
-        self.cluster.spawn(id)?;
-        self.cluster.wait_until_answers(id).await?;
+        self.restart(id, version).await?;
         if id == 3 {
             until("a snapshot is installed", async || self.cluster.metric(id, "unum_raft_snapshots_installed_total"))
                 .await?;
@@ -217,7 +327,7 @@ impl Upgrade {
         self.unum(Version::Old, &["sql", "-e", &format!("SET CONFIG agent round = {} WAIT 30s", self.round)])?;
         self.until_both_agents("cluster_config", &format!("value = '{}'", self.round)).await?;
         self.until_both_agents("cluster_load", &format!("revision > {revision}")).await?;
-        self.until_both_agents("cluster_agents", &format!("message LIKE '%status_' AND revision > {revision}")).await?;
+        self.until_both_agents("cluster_agents", &format!("message LIKE '%append%' AND revision > {revision}")).await?;
         self.verify_history().await
     }
 
@@ -238,52 +348,5 @@ impl Upgrade {
         let is_complete = results[0].starts_with(&format!("{sample} samples"));
         ensure!(is_complete && results.iter().all(|one| *one == results[0]), "{BROKEN}: sample {sample}: {results:?}");
         Ok(())
-    }
-
-    /// Kills the leader while it finalizes. The seed selects the moment.
-    async fn finalize_with_a_crash(&mut self, seed: u64) -> anyhow::Result<()> {
-        let leader = self.cluster.leader(1).await?;
-        let client = self.cluster.client(leader)?.with_timeout(Duration::from_secs(3));
-        let started = std::time::Instant::now();
-        ensure!(client.upgrade_status().await?.feature_level == PREVIOUS_LEVEL, "finalized too early");
-        // Scale the delay by the duration of the `upgrade_status` probe above. Finalization repeats that probe, then
-        // runs a read barrier and a commit. With the longest delays, the leader is killed after the commit.
-        let delay = started.elapsed() * (1 << (seed % 8)) / 4;
-        let finalizing = tokio::spawn(async move { client.finalize_upgrade().await });
-        tokio::time::sleep(delay).await;
-        self.cluster.kill(leader)?;
-        let was_acknowledged = finalizing.await?.is_ok();
-        let level = self.cluster.client_of_all()?.upgrade_status().await?.feature_level;
-        print_line(&format!(
-            "killed the leader {delay:.0?} into finalizing: acknowledged {was_acknowledged}, level {level}"
-        ));
-        ensure!(!was_acknowledged || level == FeatureLevel::NEWEST, "{BROKEN}: the finalization was lost");
-        self.cluster.spawn(leader)?;
-        self.cluster.wait_until_answers(leader).await?;
-        self.unum(Version::New, &["upgrade", "finalize"])?;
-        let status = self.unum(Version::New, &["upgrade", "status"])?;
-        ensure!(status.contains("cluster feature level: 5"), "{status}");
-        Ok(())
-    }
-
-    /// The old binary neither opens a finalized directory nor becomes a voter, and it damages nothing by trying.
-    async fn verify_old_binary_is_fenced(&mut self) -> anyhow::Result<()> {
-        self.cluster.wait_until_answers(2).await?;
-        fails_with(self.replace(2, Version::Old).await, "format version 8")?;
-        self.install(Version::New)?;
-        self.cluster.spawn(2)?;
-        self.cluster.wait_until_answers(2).await?;
-
-        self.install(Version::Old)?;
-        self.cluster.join(4)?;
-        let status = async || {
-            self.unum(Version::New, &["upgrade", "status"]).ok().filter(|text| text.contains("upgrade replica 4"))
-        };
-        until("the old learner is reported", status).await?;
-        fails_with(self.unum(Version::New, &["member", "promote", "4", "--force"]), "cannot be promoted")?;
-        self.replace(4, Version::New).await?;
-        until("the upgraded learner is promoted", async || self.unum(Version::New, &["member", "promote", "4"]).ok())
-            .await
-            .map(drop)
     }
 }

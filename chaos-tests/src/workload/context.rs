@@ -141,5 +141,6 @@ pub(super) fn failed(recorder: &Recorder, error: &Error) -> Outcome {
         // These errors mean that the operation had no effect. An unexpected `OtherCluster` still fails the run, because
         // writes never resume.
         Error::OtherCluster(_) | Error::Unreachable { .. } | Error::Deadline { .. } => Outcome::Failed { why },
+        _ => Outcome::Nonsense { what: format!("the workload does not know this kind of error: {why}") },
     }
 }

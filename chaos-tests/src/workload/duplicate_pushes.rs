@@ -37,15 +37,14 @@ pub(super) async fn run(
     mut context: Context,
 ) {
     let mut late = JoinSet::new();
-    let (mut value, mut base_revision, level) = (0, None, Arc::<AtomicU32>::default());
+    let (mut value, mut base_revision) = (0, None);
     while context.next_iteration().await {
         value += 1;
         // Build the push once, so that duplicates are identical, including timestamps.
-        let has_deltas =
-            FeatureLevel::new(level.load(Ordering::SeqCst)) >= FeatureLevel::V2 && !context.is_new_cluster();
+        let has_deltas = !context.is_new_cluster();
         let push = push(node, value, base_revision.filter(|_| has_deltas));
-        let (client, client_certificates, level) = (context.client, client_certificates.clone(), Arc::clone(&level));
-        let duplicate = DuplicatePush { client, client_certificates, node, value, push, level };
+        let (client, client_certificates) = (context.client, client_certificates.clone());
+        let duplicate = DuplicatePush { client, client_certificates, node, value, push };
         let mut order = addrs.clone();
         order.shuffle(&mut context.random);
         base_revision = duplicate.send_concurrently(&order, &context.recorder).await;
@@ -86,8 +85,6 @@ struct DuplicatePush {
     node: u32,
     value: u64,
     push: DeltaPush,
-    /// The feature level of the last reply.
-    level: Arc<AtomicU32>,
 }
 
 impl DuplicatePush {
@@ -148,7 +145,6 @@ impl DuplicatePush {
         let replies = client.publish(one).await.map_err(|status| unknown(status.to_string()))?;
         let reply = replies.into_inner().message().await.map_err(|status| unknown(status.to_string()))?;
         let reply = reply.ok_or_else(|| unknown("the stream ended".to_owned()))?;
-        self.level.store(reply.feature_level, Ordering::SeqCst);
         let nonsense = |invalid| Outcome::Nonsense { what: Error::from(invalid).to_string() };
         let outcome = reply.into_result().map_err(nonsense)?;
         outcome.map_err(|retry| match retry.reason {

@@ -34,7 +34,7 @@ pub(super) async fn run(endpoints: Endpoints, mut context: Context) {
         let mut watch = match client.watch_with(&sql, [], INTERVAL).await {
             Ok(watch) => watch,
             Err(error) => {
-                record(&context, begin_us, Err(error.into()));
+                record(&context, begin_us, Err(error));
                 tokio::time::sleep(INTERVAL).await;
                 continue;
             }
@@ -46,7 +46,7 @@ pub(super) async fn run(endpoints: Endpoints, mut context: Context) {
             }
             context.maybe_sleep(LAG_MAX).await;
             if let Ok(batch) = tokio::time::timeout(WAIT_MAX, watch.next()).await {
-                record(&context, begin_us, batch.map_err(Error::from));
+                record(&context, begin_us, batch);
             }
         }
     }

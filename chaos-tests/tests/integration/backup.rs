@@ -95,7 +95,6 @@ async fn new_cluster_is_restored_from_a_backup() -> anyhow::Result<()> {
 async fn restored_cluster_holds_a_configuration_change_until_it_is_resumed() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
-    client.finalize_upgrade().await?;
     let settings = |hz: &str| config_table(["hz", "other"].map(|key| ConfigEntry::new(key, hz, ConfigType::Integer)));
     publisher(&client, "a").push(vec![settings("10")?]).await?;
     client.query("SET CONFIG test hz = 20 ENFORCE").await?;
@@ -220,7 +219,6 @@ async fn replicas_that_rejoin_a_restored_cluster_get_their_settings() -> anyhow:
         .await
     };
     let client = cluster.client(1)?;
-    client.finalize_upgrade().await?;
     until_both_have(&client, "512", 0).await?;
     client.query("SET CONFIG unum sql.queries_max = 300 WAIT 30s").await?;
     let [file, first, second] =

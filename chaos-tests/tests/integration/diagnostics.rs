@@ -106,8 +106,8 @@ column) of a syntax error, and the `node` and `table` that it concerns.
 | Sources | `code` in [`source_problems`](TABLES.md#source_problems) | The same |
 
 A released code keeps its meaning. A later release may add codes, and replace `failed`, `invalid_request`, `other` or
-`data_missing` with a more specific one, so treat an unknown code by its level. Replicas before 0.4.0 send no diagnostics; the SDKs
-then still report `change_failed`. The MySQL protocol has only MySQL's error numbers, and the warnings of a push have no codes.
+`data_missing` with a more specific one, so treat an unknown code by its level. The MySQL protocol has only MySQL's error
+numbers, and the warnings of a push have no codes.
 
 | Code | Level | Meaning |
 |---|---|---|

@@ -111,17 +111,6 @@ async fn detects_endpoints_of_different_clusters() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn detects_an_upgrade_that_is_not_finalized() -> anyhow::Result<()> {
-    let mut fixture = Fixture::open("99fde63", "plain")?;
-    fixture.cluster.start_all().await?;
-    let flags = connection_flags(&fixture.cluster)?;
-    expect(&[], &flags, 0, &[("WARNING", "versions", "feature level 1")]).await;
-    fixture.unum(&["upgrade", "finalize"])?;
-    expect(&[], &flags, 0, &[("ok", "versions", "")]).await;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn detects_clock_skew() -> anyhow::Result<()> {
     if let Some(why) = Setup::clocks_unavailable() {

@@ -64,7 +64,6 @@ async fn samples_survive_failover_restarts_joins_and_corruption() -> anyhow::Res
 async fn automatic_sampling_continues_after_failover() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
-    client.finalize_upgrade().await?;
     client.query("ALTER HISTORY INTERVAL 1 SECOND").await?;
     let until_count = async |count: usize| {
         until("samples are taken", async || samples_where(&client, "TRUE").await.ok().filter(|ids| ids.len() >= count))
@@ -285,20 +284,6 @@ async fn history_statements_require_node_admin_and_history_reads_require_current
     }
     let once = "CREATE SAMPLE CHANGE KEY 'deploy'";
     assert_eq!([first::<u64>(&root, once, "sample_id").await?, first::<u64>(&root, once, "sample_id").await?], [4, 4]);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn feature_level_1_has_no_history_until_it_is_finalized() -> anyhow::Result<()> {
-    let mut fixture = Fixture::open("99fde63", "plain")?;
-    fixture.cluster.start_all().await?;
-    let client = fixture.cluster.client(1)?;
-    for sql in ["CREATE SAMPLE", "ALTER HISTORY OFF", "SELECT * FROM nodes AS OF SAMPLE 1"] {
-        let refused = client.query(sql).await.unwrap_err().to_string();
-        assert!(refused.contains("feature level 2") && refused.contains("unum upgrade finalize"), "{sql}: {refused}");
-    }
-    client.finalize_upgrade().await?;
-    assert_eq!(first::<u64>(&client, "CREATE SAMPLE", "sample_id").await?, 1);
     Ok(())
 }
 

@@ -81,7 +81,7 @@ async fn status_suggests_init_before_bootstrap() -> anyhow::Result<()> {
     cluster.spawn(1)?;
     let status = async || unum(&cluster.member(1).addr, &["status"]).ok().filter(|done| done.code != Some(3));
     let done = until("the replica responds", status).await?;
-    // Scripts written for 99fde63 wait for exit code 0 before they run `unum init`.
+    // Scripts wait for exit code 0 before they run `unum init`.
     assert!(done.code == Some(0) && done.stdout.contains("`unum init`"), "{done:?}");
     Ok(())
 }

@@ -36,7 +36,10 @@ async fn query_is_killed_from_any_replica_and_on_disconnect() -> anyhow::Result<
     assert!(matches!(&error, Some(Error::Statement(why)) if why.message.contains("was killed")), "{error:?}");
     until("the killed query has ended", async || hostile_id(&at_1).await.is_none().then_some(())).await?;
     let error = at_2.query(&format!("KILL QUERY {id}")).await.err();
-    assert!(matches!(&error, Some(Error::Statement(why)) if why.message.contains("no running query has ID")), "{error:?}");
+    assert!(
+        matches!(&error, Some(Error::Statement(why)) if why.message.contains("no running query has ID")),
+        "{error:?}"
+    );
 
     let hostile = run(&at_1);
     until("the query runs", async || hostile_id(&at_1).await).await?;
@@ -235,7 +238,7 @@ async fn long_error_is_shortened_instead_of_breaking_the_connection() -> anyhow:
         let whole = problem["detail"].as_str().unwrap();
         let result = client.query(&sql).await;
         let Err(Error::Statement(failure)) = &result else { panic!("{result:?}") };
-let message = &failure.message;
+        let message = &failure.message;
         let (head, tail) = message.split_once(" … ").unwrap();
         assert!(head.contains("unknown column") && whole.starts_with(head), "{message}");
         assert!(!tail.is_empty() && whole.ends_with(tail), "{message}");

@@ -110,25 +110,3 @@ async fn revoking_a_replica_in_sql_warns_that_the_agents_it_signed_exit() -> Res
     assert!(warnings.contains("restart them with --enroll"), "{warnings}");
     Ok(())
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn publishers_are_presumed_before_finalizing_and_recorded_afterward_without_a_restart() -> Result<()> {
-    let mut fixture = Fixture::open("0ba06a1", "users")?;
-    fixture.cluster.start_all().await?;
-    let (cluster, root) = (&fixture.cluster, fixture.cluster.client(1)?);
-    let host = client(cluster, cluster.authority.as_ref().unwrap(), HOST)?;
-    let mut publisher = publish(&host, "host", "db1").await?;
-    let _of_root = publish(&root, "app", "jobs").await?;
-
-    let missed = revoke(cluster, "node/host/db1")?;
-    assert!(missed.code == Some(1) && missed.stderr.contains(HOST), "{missed:?}");
-    assert_eq!(identity(&root, "db1").await?, "node/unum-host/db1|presumed");
-    assert!(warnings(&root, "node/app/jobs").await?.contains("is not recorded"));
-
-    root.finalize_upgrade().await?;
-    for value in 2..20 {
-        publisher.push(counter(value)).await?;
-    }
-    assert_eq!(identity(&root, "db1").await?, "node/unum-host/db1|certificate");
-    Ok(())
-}

@@ -40,30 +40,11 @@ async fn verify(kind: &str) -> anyhow::Result<()> {
         open(&mut fixture).await?;
         log_in_and_stop(&mut fixture).await?;
 
-        restore(&mut fixture, "backup")?;
+        fixture.restore("backup")?;
         fixture.cluster.start_all().await?;
         fixture.verify_results()?;
         log_in_and_stop(&mut fixture).await?;
     }
-    Ok(())
-}
-
-/// Replaces the stopped replica's directory with a restored backup.
-pub(crate) fn restore(fixture: &mut Fixture, backup: &str) -> anyhow::Result<()> {
-    fixture.cluster.wipe(1)?;
-    let (backup, dir, members) = (fixture.path(backup), fixture.path("1"), fixture.cluster.initial_cluster());
-    let args = [
-        "restore",
-        backup.to_str().unwrap(),
-        "--id",
-        "1",
-        "--data-dir",
-        dir.to_str().unwrap(),
-        "--initial-cluster",
-        &members,
-    ];
-    let restored = fixture.cluster.run_offline(&args)?;
-    assert_eq!(restored.code, Some(0), "{restored:?}");
     Ok(())
 }
 

@@ -4,9 +4,10 @@
 #![allow(clippy::unwrap_used)]
 
 mod directories;
-mod finalize;
 mod format_1;
 mod interface;
+mod levels;
+mod manual;
 mod resumed;
 mod scripts;
 mod settings;

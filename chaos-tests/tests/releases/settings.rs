@@ -44,11 +44,10 @@ impl Program {
     }
 }
 
-async fn finalized(kind: &str) -> Result<(Fixture, Client)> {
+async fn upgraded(kind: &str) -> Result<(Fixture, Client)> {
     let mut fixture = Fixture::open("c9d87a92", kind)?;
     fixture.cluster.start_all().await?;
     let client = fixture.cluster.client(1)?;
-    client.finalize_upgrade().await?;
     fixture.verify_directory_results()?;
     Ok((fixture, client))
 }
@@ -63,7 +62,7 @@ async fn roll_back(client: &Client, key: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn own_inherited_and_staged_values_stay_and_can_be_undone() -> Result<()> {
-    let (fixture, client) = finalized("settings").await?;
+    let (fixture, client) = upgraded("settings").await?;
     let start = |node_type, id| Program::start(Node::builder(fixture.cluster.endpoints(), node_type, id));
     let listed = "SELECT value FROM information_schema.service_config WHERE node_type = 'batch'";
     reaches(&client, listed, &["warn"]).await?;
@@ -85,7 +84,7 @@ async fn own_inherited_and_staged_values_stay_and_can_be_undone() -> Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn enforced_value_stays_enforced_also_where_it_already_ran() -> Result<()> {
-    let (fixture, client) = finalized("settings").await?;
+    let (fixture, client) = upgraded("settings").await?;
     let mut agents = Vec::new();
     for id in ["p1", "p3"] {
         let file = fixture.path(&format!("{id}.toml"));
@@ -102,7 +101,7 @@ async fn enforced_value_stays_enforced_also_where_it_already_ran() -> Result<()>
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn encrypted_secret_stays_and_can_be_rolled_back() -> Result<()> {
-    let (fixture, client) = finalized("secrets").await?;
+    let (fixture, client) = upgraded("secrets").await?;
     let recorded: u64 = first(&client, "SELECT MAX(revision) AS last FROM cluster_passwords", "last").await?;
     let mut programs = Vec::new();
     for id in ["w1", "w2"] {

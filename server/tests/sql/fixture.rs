@@ -10,11 +10,11 @@ use unum_catalog::rbac::{ActiveRoles, Rights};
 use unum_catalog::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 use unum_client::Table;
 use unum_common::tunable::Tunable;
-use unum_proto::model::{Diagnostic, 
-    CONFIG_COLUMNS, CONFIG_TABLE, DataType, FeatureLevel, NodeDescription, NodeKey, Principal, Push, Row, SqlSession,
-    TableSnapshot, Value, Who,
+use unum_proto::model::{
+    CONFIG_COLUMNS, CONFIG_TABLE, DataType, Diagnostic, FeatureLevel, NodeDescription, NodeKey, Principal, Push, Row,
+    SqlSession, TableSnapshot, Value, Who,
 };
-use unum_server::service::builtin_tables::conformed;
+use unum_server::test_support::conformed;
 use unum_sql::{
     Action, AlarmRow, Command as SqlCommand, Digest, Engine, Error, Limits, Live, OverdueNodes, QueryMemory, Read,
     ReadContext, Reader, ReplicaRow, Request, RowStream, Rows, SYSTEM_TABLES, with_values,
@@ -35,11 +35,11 @@ struct OneReplica {
 
 impl Live for OneReplica {
     fn built_in_comment(&self, table: &str, column: &str) -> Option<&'static str> {
-        unum_server::service::builtin_tables::comment(table, column)
+        unum_server::test_support::comment(table, column)
     }
 
     fn is_built_in(&self, table: &str) -> bool {
-        unum_server::service::builtin_tables::exists(table)
+        unum_server::test_support::exists(table)
     }
 
     fn replicas(&self) -> Vec<ReplicaRow> {
@@ -113,8 +113,8 @@ impl Fixture {
         nodes.push(own);
         let push = |(node, tables)| StampedPush::new(conformed(Push::new(node, EPOCH, 1, tables).unwrap()));
         let pushes = nodes.into_iter().map(push).collect();
-        let mut state = State::default();
-        state.apply(4, Command::Pushes { received_at_us: EPOCH as i64 + 100_000_000, pushes });
+        let mut state = empty_state();
+        state.apply(state.revision + 1, Command::Pushes { received_at_us: EPOCH as i64 + 100_000_000, pushes });
         Self::of(state, limits)
     }
 
@@ -322,17 +322,19 @@ impl Fixture {
             Action::Command(SqlCommand::View(change)) => {
                 let memory = &QueryMemory::new(LIMITS.memory_bytes, CancellationToken::new());
                 let (change, warnings) = self.engine.check_view_change(&change, self.view(), memory).await?;
-                let (mut state, at) = (State::clone(&self.state), self.state.revision + 2);
-                state.apply(at - 1, Command::SetLevel { at_us: 0, level: FeatureLevel::V2 });
+                let (mut state, at) = (State::clone(&self.state), self.state.revision + 1);
                 let change = Command::StoredChange { at_us: 0, change_key: at.to_string(), change };
                 let Outcome::Changed(changed) = state.apply(at, change).outcome else { panic!("{sql}") };
                 changed.map_err(Error::Invalid)?;
                 self.state = Arc::new(state);
-self.session.warnings = warnings.into_iter().map(Diagnostic::other).collect();
+                self.session.warnings = warnings.into_iter().map(Diagnostic::other).collect();
                 return Ok(None);
             }
             Action::Command(SqlCommand::Change { change, .. }) => {
                 return Err(Error::Invalid(format!("{change:?} wants a group; chaos-tests have one")));
+            }
+            Action::Command(command @ (SqlCommand::Collector(_) | SqlCommand::TableOptions(_))) => {
+                return Err(Error::Invalid(format!("{command:?} requires a cluster")));
             }
             Action::Command(SqlCommand::Administer(change)) => {
                 return Err(Error::Invalid(format!("{change} wants a group; chaos-tests have one")));
@@ -406,4 +408,11 @@ impl AsyncDB for Fixture {
     }
 
     async fn shutdown(&mut self) {}
+}
+
+/// The state of a new cluster.
+pub(crate) fn empty_state() -> State {
+    let mut state = State::default();
+    state.raise_level_offline(FeatureLevel::NEWEST, 0);
+    state
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use unum_catalog::rbac::ActiveRoles;
-use unum_catalog::{Command, LivenessChange, NodeStatus, StampedPush, State};
+use unum_catalog::{Command, LivenessChange, NodeStatus, StampedPush};
 use unum_client::Table;
 use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, TableRefusal, TableSnapshot, UnchangedTable, Value};
 
@@ -40,7 +40,7 @@ fn fixture() -> Fixture {
         push("c", 1, vec![table("jobs", 3)]),
         Push { refused: vec![TableRefusal::stale("jobs", "timed out")], unchanged, ..push("a", 2, Vec::new()) },
     ];
-    let mut state = State::default();
+    let mut state = crate::fixture::empty_state();
     for (second, push) in (1_i64..).zip(pushes) {
         let (received_at_us, pushes) = (START_US + second * 1_000_000, vec![StampedPush::new(push)]);
         state.apply(state.revision + 1, Command::Pushes { received_at_us, pushes });
@@ -113,7 +113,7 @@ async fn rows_older_than_their_ttl_have_a_warning_until_the_node_pushes() {
     const LOOKUP: &str = "SELECT status FROM cluster_jobs WHERE node_id = 'a'";
     const OLD: &str =
         "node web/a has not pushed within its TTL; its rows may be out of date (last push at 2026-01-01 00:00:00 UTC)";
-    let mut fixture = Fixture::of(State::default(), LIMITS);
+    let mut fixture = Fixture::of(crate::fixture::empty_state(), LIMITS);
     push_at(&mut fixture, 0, push("a", 1, vec![table("jobs", 1)]));
     push_at(&mut fixture, 0, push("b", 1, vec![table("jobs", 1), table("queues", 1)]));
     // An empty push keeps a node's rows current.
@@ -130,7 +130,7 @@ async fn rows_older_than_their_ttl_have_a_warning_until_the_node_pushes() {
 #[tokio::test]
 async fn replica_that_catches_up_warns_about_the_old_pushes_that_it_applies() {
     const COUNT: &str = "SELECT COUNT(*) FROM nodes";
-    let mut fixture = Fixture::of(State::default(), LIMITS);
+    let mut fixture = Fixture::of(crate::fixture::empty_state(), LIMITS);
     assert_eq!(warnings_at(&mut fixture, 60_000, COUNT).await, [""; 0]);
     for id in ["a", "b", "c", "d", "e"] {
         push_at(&mut fixture, 0, push(id, 1, Vec::new()));

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::Command;
 use unum_catalog::rbac::ActiveRoles;
+use unum_client::DataType;
 use unum_client::sources::tables;
-use unum_client::{DataType, FeatureLevel};
 use unum_sql::{Error, SYSTEM_TABLES};
 
 use super::fixture::{Fixture, LIMITS};
@@ -85,13 +84,6 @@ async fn reader_role_cannot_read_tables_with_statement_text() {
     fixture.change("CREATE USER ann");
     fixture.change("GRANT reader TO ann");
     fixture.ask_as("ann", &ActiveRoles::All);
-    // Below feature level 3, `database_log` can only be a user-defined table, so reading it is allowed.
-    assert!(!matches!(fixture.answer("SELECT * FROM cluster_database_log").await, Err(Error::Denied(_))));
-    let state = std::sync::Arc::make_mut(&mut fixture.state);
-    for level in [FeatureLevel::V2, FeatureLevel::V3] {
-        state.apply(state.revision + 1, Command::SetLevel { at_us: 0, level });
-    }
-    fixture.ask_as("ann", &ActiveRoles::All);
     let mut with_statements = 0;
     for table in tables::current::ALL {
         let has_statements = table.columns.iter().any(|(_, data_type, about)| {
@@ -105,9 +97,6 @@ async fn reader_role_cannot_read_tables_with_statement_text() {
     }
     assert!(with_statements >= 7);
 
-    let state = std::sync::Arc::make_mut(&mut fixture.state);
-    state.apply(state.revision + 1, Command::SetLevel { at_us: 0, level: FeatureLevel::V4 });
-    fixture.ask_as("ann", &ActiveRoles::All);
     for table in ["cluster_table_definitions", "inspection.schema_drift"] {
         assert!(matches!(fixture.answer(&format!("SELECT * FROM {table}")).await, Err(Error::Denied(_))), "{table}");
     }

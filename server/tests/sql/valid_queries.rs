@@ -24,7 +24,7 @@ async fn valid_queries_get_no_advice_and_a_cached_plan() {
                 assert_eq!(answer.was_kept, is_cached, "{sql}");
                 warnings::taken()
             };
-            assert_eq!(running::scope(Running::default(), run).await, [""; 0], "{sql}");
+            assert_eq!(running::scope(Running::default(), run).await, [], "{sql}");
         }
     }
 }

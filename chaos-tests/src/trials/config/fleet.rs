@@ -116,7 +116,6 @@ impl Fleet {
         }
         let cluster = Cluster::start(layout.replicas).await?;
         let client = cluster.client_of_all()?.with_timeout(WAIT_TIMEOUT);
-        client.finalize_upgrade().await?;
         let mut fleet = Self { layout, client, user: None, pools: JoinSet::new(), agent: None, servers, cluster };
         fleet.reconnect_pools();
         fleet.restart_agent(None)?;

@@ -30,7 +30,9 @@ impl Outcome {
     /// Runs a configuration statement. The outcome is `pending` if the node does not respond in time.
     pub(super) async fn of_statement(client: &Client, statement: &str) -> anyhow::Result<Self> {
         let outcome = match client.query(&format!("{statement} WAIT 30s")).await {
-            Err(Error::Statement(failure)) => Self { id: 0, state: "refused".to_owned(), error: failure.message, attempts: 0 },
+            Err(Error::Statement(failure)) => {
+                Self { id: 0, state: "refused".to_owned(), error: failure.message, attempts: 0 }
+            }
             result => Self::parse(&result?)?,
         };
         if outcome.state == "failed" { Self::of_change(client, outcome.id).await } else { Ok(outcome) }

@@ -389,22 +389,3 @@ async fn kill_requires_a_privilege_and_is_audited() -> anyhow::Result<()> {
     monitor.expect(audit, "refused\nunknown\ndone").await;
     monitor.finish()
 }
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn kill_at_feature_level_1_tells_the_user_to_finalize_the_upgrade() -> anyhow::Result<()> {
-    let mut fixture = Fixture::open("99fde63", "plain")?;
-    fixture.cluster.start_all().await?;
-    let client = fixture.cluster.client(1)?;
-    let handler = tokio::spawn(application(&client).await?.serve_kills(async |_, _| KillOutcome::Killed));
-    let statements = ["KILL 1 ON NODE 'app/a'", "CREATE VIEW v AS SELECT 1", "DROP VIEW v"];
-    for sql in statements {
-        assert_fails(&client, sql, "run `unum upgrade finalize`").await;
-    }
-    fixture.unum(&["upgrade", "finalize"])?;
-    for sql in statements {
-        client.query(sql).await?;
-    }
-    handler.abort();
-    Ok(())
-}

@@ -143,21 +143,3 @@ async fn statement_texts_cause_no_temporary_files_and_an_unreadable_one_costs_no
     assert_eq!((log.matches("ERROR:").count(), log.matches("temporary file").count()), (1, 0), "{log}");
     monitor.finish()
 }
-
-/// A replica of version 0.1.0 would reject `statements_summary` with the added columns.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn newer_columns_are_published_only_from_feature_level_2() -> anyhow::Result<()> {
-    let Some((_server, url)) = start(&[]).await? else { return Ok(()) };
-    let mut fixture = Fixture::open("99fde63", "plain")?;
-    fixture.cluster.start_all().await?;
-    let mut monitor = Monitor::attach(fixture.cluster, &node("n", &url, ""))?;
-    let polled = "SELECT MAX(exec_count) > 5 AS polled FROM cluster_statements_summary WHERE node_id = 'n'";
-    monitor.expect(polled, "1").await;
-    let columns = "SELECT table_name FROM information_schema.columns WHERE column_name = 'db_time_per_second' \
-        AND table_name LIKE 'cluster%' ORDER BY 1";
-    monitor.expect(columns, "cluster_session_samples").await;
-    monitor.client.finalize_upgrade().await?;
-    monitor.expect(columns, "cluster_session_samples\ncluster_statements_summary").await;
-    monitor.finish()
-}

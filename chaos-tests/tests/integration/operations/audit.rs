@@ -14,7 +14,6 @@ const ROLES: &str = "SELECT 1 FROM cluster_audit_log WHERE statement LIKE 'CREAT
 async fn audit_entries_commit_with_their_change_and_survive_the_loss_of_the_replica() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (client, removed) = (cluster.client(1)?, cluster.client(3)?);
-    client.finalize_upgrade().await?;
     cluster.make_leader(1).await?;
     for number in 1..=80 {
         removed.query(&format!("CREATE ROLE r{number}")).await?;
@@ -40,7 +39,6 @@ async fn audit_entries_commit_with_their_change_and_survive_the_loss_of_the_repl
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_membership_changes_have_an_audit_entry() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    cluster.client(1)?.finalize_upgrade().await?;
     cluster.make_leader(1).await?;
     cluster.client(3)?.change(Change::AddMember { id: 9.into(), addr: Address::of_peer(&free_address()?)? }).await?;
     cluster.kill(3)?;
@@ -53,7 +51,6 @@ async fn acknowledged_membership_changes_have_an_audit_entry() -> anyhow::Result
 async fn rows_that_programs_push_as_audit_log_are_readable_but_are_not_entries() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = cluster.client(1)?;
-    root.finalize_upgrade().await?;
     for sql in ["CREATE USER app", "GRANT PUSH AS ALL TO app", "GRANT reader TO app", "CREATE ROLE r"] {
         root.query(sql).await?;
     }

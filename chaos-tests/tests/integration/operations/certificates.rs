@@ -99,7 +99,6 @@ async fn revoking_the_replica_that_signed_the_certificates_of_other_voters_requi
 async fn certificate_of_a_dropped_user_does_not_authenticate_a_new_user_with_the_same_name() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;
     let root = cluster.client(1)?;
-    root.finalize_upgrade().await?;
     root.query("CREATE USER u").await?;
     client(&cluster, authority.certificates("user/u")?)?.query("SELECT 1").await?;
     for sql in ["DROP USER u", "CREATE USER u", "GRANT admin TO u"] {

@@ -28,7 +28,6 @@ async fn one_client_carries_2000_publishers_with_subscriptions() -> anyhow::Resu
 async fn follower_forwards_registrations_and_reports_in_batches() -> anyhow::Result<()> {
     const NODES: usize = 100;
     let cluster = Cluster::start(2).await?;
-    cluster.client_of_all()?.finalize_upgrade().await?;
     let follower = 3 - cluster.leader(1).await?;
     let client = cluster.client(follower)?.with_timeout(WAIT_TIMEOUT);
     let mut publishers: Vec<_> = (0..NODES).map(|number| publisher(&client, &format!("n{number}"))).collect();
@@ -51,7 +50,6 @@ async fn follower_forwards_registrations_and_reports_in_batches() -> anyhow::Res
 async fn a_new_member_inherits_only_cluster_wide_settings() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(2).await?;
     let client = cluster.client_of_all()?;
-    client.finalize_upgrade().await?;
     let have = async |key: &str, value: &str, replicas: usize| {
         let sql = format!("SELECT 1 FROM cluster_config WHERE `key` = '{key}' AND value = '{value}'");
         until(&format!("{replicas} replicas have {key} = {value}"), async || {

@@ -29,19 +29,6 @@ async fn node_certificate_removes_its_own_node_but_not_a_successor() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn removal_below_feature_level_4_only_releases_the_lease() -> Result<()> {
-    let mut fixture = Fixture::open("0ba06a1", "plain")?;
-    fixture.cluster.start_all().await?;
-    let client = fixture.cluster.client(1)?;
-    let mut first = publisher(&client, "a");
-    first.push(counter(1)).await?;
-    assert!(!first.remove_node().await?);
-    assert_eq!(texts(&client, STATUS).await?, ["up"]);
-    publisher(&client, "a").with_instance(OwnInstance::of_id("other")?).register().await?;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn lease_error_of_the_sdk_names_its_api_instead_of_flags() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;

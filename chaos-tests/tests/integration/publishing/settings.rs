@@ -105,17 +105,6 @@ async fn reset_warns_that_a_program_with_a_plain_handler_keeps_its_value() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restarted_worker_gets_its_own_value_below_feature_level_4() -> Result<()> {
-    let mut fixture = Fixture::open("0ba06a1", "plain")?;
-    fixture.cluster.start_all().await?;
-    let client = fixture.cluster.client(1)?;
-    let crashed = Worker::start(&client, "a", "").await?;
-    set(&client, "debug").await?;
-    drop(crashed);
-    Worker::start(&client, "a", "").await?.reaches("debug").await
-}
-
-#[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn replica_without_a_quorum_ends_its_streams() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

@@ -75,7 +75,6 @@ impl ConfigTransactions for Agent {
 impl Agent {
     /// Publishes the node `test/a`, which runs with 500 and has persisted 151, until the returned set is dropped.
     async fn start(client: &Client) -> Result<(Self, JoinSet<()>)> {
-        client.finalize_upgrade().await?;
         let values = ("500".to_owned(), Some("151".to_owned()));
         let agent = Self(Arc::new(Mutex::new(Database { values, ..Database::default() })));
         let (mut publisher, own, mut tasks) = (publisher(client, "a"), agent.clone(), JoinSet::new());

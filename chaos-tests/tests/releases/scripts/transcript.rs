@@ -83,7 +83,7 @@ impl Step {
     pub(super) fn differences(&self, actual: &[String]) -> Vec<String> {
         let expected = [&[format!("exit {}", self.exit_code)], &self.expected[..]].concat();
         let is_addition = |line: &String| {
-self.additions.as_ref().is_some_and(|prefix| line.starts_with(prefix)) && !expected.contains(line)
+            self.additions.as_ref().is_some_and(|prefix| line.starts_with(prefix)) && !expected.contains(line)
         };
         let actual: Vec<String> = actual.iter().filter(|line| !is_addition(line)).cloned().collect();
         if actual == expected {

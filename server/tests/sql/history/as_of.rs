@@ -2,11 +2,11 @@
 
 use unum_catalog::rbac::ActiveRoles;
 use unum_catalog::{Command, LivenessChange, NodeStatus};
-use unum_proto::model::{FeatureLevel, Kept, NodeKey, Value};
+use unum_proto::model::{Kept, NodeKey, Value};
 use unum_proto::stored::history_change::Kind;
 use unum_sql::Error;
 
-use super::{Fixture, JOBS, LIMITS, Replica, START_US, three_samples};
+use super::{JOBS, Replica, START_US, three_samples};
 
 #[tokio::test]
 async fn every_as_of_syntax_reads_the_specified_sample() {
@@ -99,15 +99,6 @@ async fn rows_have_the_schema_status_and_provenance_of_their_sample() {
 }
 
 #[tokio::test]
-async fn feature_level_1_has_no_history() {
-    let mut fixture = Fixture::new(LIMITS);
-    for from in ["nodes AS OF SAMPLE 1", "history.nodes", "changes('nodes', 1, 2)"] {
-        let error = fixture.answer(&format!("SELECT * FROM {from}")).await.err().unwrap();
-        assert!(error.to_string().contains("requires feature level 2"), "{from}: {error}");
-    }
-}
-
-#[tokio::test]
 async fn as_of_query_fails_for_an_invalid_time_or_unavailable_sample() {
     let mut replica = Replica::new();
     replica.fails("SELECT * FROM nodes AS OF SAMPLE 1", "the cluster has no samples").await;
@@ -159,8 +150,6 @@ async fn unsupported_uses_are_refused_instead_of_reading_the_present() {
         ("SELECT * FROM nodes AS OF '2026-01-01'", "syntax error"),
         ("SET @n = (SELECT COUNT(*) FROM nodes AS OF SAMPLE 1)", "only in SELECT, EXPLAIN and views"),
         ("SHOW TABLES WHERE EXISTS (SELECT 1 FROM nodes AS OF SAMPLE 1)", "only in SELECT, EXPLAIN and views"),
-        ("CREATE VIEW past AS SELECT * FROM nodes AS OF SAMPLE 1", "requires feature level 3"),
-        ("CREATE VIEW past AS SELECT * FROM changes('jobs', 1, 2)", "requires feature level 3"),
     ] {
         replica.fails(sql, expected).await;
     }
@@ -202,7 +191,6 @@ async fn one_statement_can_read_several_points_in_time() {
 async fn with_views() -> Replica {
     const LATEST: &str = "(SELECT MAX(sample_id) FROM information_schema.history_samples)";
     let mut replica = three_samples();
-    replica.apply(Command::SetLevel { at_us: replica.now_us(), level: FeatureLevel::V3 });
     for view in [
         format!("sampled AS SELECT MAX(depth) AS n FROM cluster_jobs AS OF SAMPLE {LATEST}"),
         format!("changed AS SELECT MAX(new_depth) AS n FROM diff('jobs', {LATEST} - 1, {LATEST}, 'name')"),

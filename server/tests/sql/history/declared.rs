@@ -55,7 +55,7 @@ fn totals(from: u64, to: u64) -> String {
 
 #[tokio::test]
 async fn counters_start_at_zero_with_a_key_a_node_and_a_process() {
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     let (mut a, mut b) = (Process::start(&replica, "a"), Process::start(&replica, "b"));
     a.push(&mut replica, "200,5,0");
     b.push(&mut replica, "200,100,0");
@@ -78,7 +78,7 @@ async fn counters_start_at_zero_with_a_key_a_node_and_a_process() {
 
 /// Between samples 1 and 2, `a` restarts twice, and `b` comes and goes.
 fn recycled() -> Replica {
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     let mut first = Process::start(&replica, "a");
     first.push(&mut replica, "200,10,1");
     replica.sample();
@@ -139,7 +139,7 @@ async fn only_counter_functions_see_ended_processes() {
 
 #[tokio::test]
 async fn rates_of_all_nodes_add_up_during_a_deploy() {
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     let mut old = Process::start(&replica, "old");
     old.push(&mut replica, "200,0,0");
     replica.sample();
@@ -166,7 +166,7 @@ async fn rates_of_all_nodes_add_up_during_a_deploy() {
 
 #[tokio::test]
 async fn crash_gives_a_lower_bound() {
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     let [mut restarted, mut removed, mut silent] =
         ["restarted", "removed", "silent"].map(|id| Process::start(&replica, id));
     for process in [&mut restarted, &mut removed, &mut silent] {
@@ -188,7 +188,7 @@ async fn crash_gives_a_lower_bound() {
 
 #[tokio::test]
 async fn silent_process_without_rows_gives_a_lower_bound_once() {
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     let mut empty = Process::start(&replica, "empty");
     empty.push(&mut replica, "");
     replica.sample();
@@ -204,7 +204,7 @@ async fn silent_process_without_rows_gives_a_lower_bound_once() {
 
 #[tokio::test]
 async fn counts_that_may_be_old_are_not_counted_again() {
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     let [mut paused, mut registers, mut top] = ["paused", "registers", "top"].map(|id| Process::start(&replica, id));
     top.declaration.is_partial = true;
     for process in [&mut paused, &mut registers, &mut top] {
@@ -243,7 +243,7 @@ async fn keys_outlast_their_table_until_its_history_is_gone() {
 
 #[tokio::test]
 async fn statement_names_counters_that_never_start_at_zero() {
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     for rows in ["200,10,0", "200,15,0; 500,40,0"] {
         replica.push("web/a", HTTP, rows);
         replica.sample();
@@ -316,7 +316,7 @@ fn simulate(replica: &mut Replica, samples: u64) -> BTreeMap<String, u64> {
 #[tokio::test]
 async fn totals_equal_the_requests_served_or_are_marked_and_lower() {
     const SAMPLES: u64 = 130;
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     Process::start(&replica, "first").push(&mut replica, "");
     replica.sample();
     let served = simulate(&mut replica, SAMPLES);

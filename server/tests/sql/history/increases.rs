@@ -70,7 +70,7 @@ impl Database {
 }
 
 pub(super) fn simulate(nodes: usize, samples: u64, derived_from: u64, random: &mut SmallRng) -> Replica {
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     let mut databases: Vec<Database> = (0..nodes).map(|_| Database::default()).collect();
     for sample in 1..=samples {
         for (number, database) in databases.iter_mut().enumerate() {

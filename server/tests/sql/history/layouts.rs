@@ -9,7 +9,7 @@ const TABLE: &str = "statements_summary(digest text, digest_text text, exec_coun
 
 /// Five samples of nodes that change between few and many rows. The level is set before the second.
 fn fleet(level: FeatureLevel) -> Replica {
-    let mut replica = Replica::new();
+    let mut replica = Replica::at(FeatureLevel::V2, crate::fixture::LIMITS);
     for sample in 0..5 {
         if sample == 1 {
             replica.apply(Command::SetLevel { at_us: replica.now_us(), level });

@@ -51,12 +51,19 @@ impl Replica {
     }
 
     fn with_limits(limits: Limits) -> Self {
+        Self::at(FeatureLevel::NEWEST, limits)
+    }
+
+    /// A level below the floor gives the state and history files that an earlier release has left behind.
+    fn at(level: FeatureLevel, limits: Limits) -> Self {
+        let mut state = State::default();
+        state.raise_level_offline(level, START_US);
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("history"), None).unwrap();
-        let mut fixture = Fixture::of(State::default(), limits);
+        let mut fixture = Fixture::of(state, limits);
         fixture.store = Some(store.clone());
         let writer = Writer::new(store.clone());
-        let mut replica = Self {
+        Self {
             fixture,
             store,
             writer,
@@ -64,18 +71,7 @@ impl Replica {
             now_s: 0,
             warnings: Vec::new(),
             _directory: directory,
-        };
-        replica.apply(Command::SetLevel { at_us: START_US, level: FeatureLevel::V2 });
-        replica
-    }
-
-    /// A replica at the newest feature level.
-    fn current() -> Self {
-        let mut replica = Self::new();
-        for level in FeatureLevel::V3.get()..=FeatureLevel::NEWEST.get() {
-            replica.apply(Command::SetLevel { at_us: START_US, level: FeatureLevel::new(level) });
         }
-        replica
     }
 
     fn now_us(&self) -> i64 {

@@ -123,7 +123,7 @@ async fn report_reads_rows_of_problems_and_says_if_it_cannot() {
 
 #[tokio::test]
 async fn continuous_screening_reads_each_interval_once_and_finds_the_same_incidents() {
-    let (mut replica, screening, mut kinds) = (Replica::current(), Screening::default(), Vec::new());
+    let (mut replica, screening, mut kinds) = (Replica::new(), Screening::default(), Vec::new());
     for minute in 0..=13 {
         push_minute(&mut replica, 217 + minute);
         replica.push("mysql/a", LOCKS, "");
@@ -187,11 +187,7 @@ async fn long_range_report_finds_short_incidents() {
 
     assert_eq!(
         project(&report["findings"], &["/kind", "/db_time_s", "/onset/to"]),
-        json!([
-            ["failing_statement", null, at(130)],
-            ["slower_statement", 90, at(230)],
-            ["lock_waits", 50, at(270)]
-        ])
+        json!([["failing_statement", null, at(130)], ["slower_statement", 90, at(230)], ["lock_waits", 50, at(270)]])
     );
     assert!(table("regressions")["sql"].as_str().unwrap().contains("digest IN ('slowed')"));
     assert_eq!(rows("statement_errors", &["/errors", "/percent"]), json!([[40, 40], [1, 100]]));

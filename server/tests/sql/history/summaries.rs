@@ -51,7 +51,7 @@ async fn totals_are_the_same_after_their_samples_have_expired() {
 #[tokio::test]
 async fn a_block_keeps_its_first_interval_if_its_predecessor_is_summarized_before_it_is_complete() {
     for summarized_at in [61, 70] {
-        let mut replica = Replica::current();
+        let mut replica = Replica::new();
         add_samples(&mut replica, summarized_at);
         step(&mut replica, Step::SummarizeThrough(0));
         add_samples(&mut replica, 125 - summarized_at);
@@ -64,7 +64,7 @@ async fn a_block_keeps_its_first_interval_if_its_predecessor_is_summarized_befor
 #[tokio::test]
 async fn totals_return_with_their_files() {
     const TOTAL: &str = "SELECT SUM(exec_count) FROM totals('statements_summary', 1, 66)";
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     add_samples(&mut replica, 66);
     step(&mut replica, Step::SummarizeThrough(0));
     let [present, absent] = ["derived", "elsewhere"].map(|name| replica.store.directory().join(name));
@@ -89,7 +89,7 @@ async fn totals_return_with_their_files() {
 async fn a_query_says_which_totals_it_lacks() {
     const TOTAL: &str = "SELECT SUM(exec_count) FROM totals('statements_summary', ";
     const RETENTION: &str = "SELECT content, first_sample_id FROM information_schema.history_retention";
-    let mut replica = Replica::current();
+    let mut replica = Replica::new();
     add_samples(&mut replica, 185);
     step(&mut replica, Step::SummarizeThrough(2));
     replica.check(RETENTION, "samples,181; totals,1").await;

@@ -11,12 +11,12 @@ use unum_client::Table;
 use unum_client::collect::PUBLISHED_TABLES;
 use unum_history::{Store, Writer};
 use unum_proto::model::{
-    CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigReport, DataType, FeatureLevel, NodeDescription, NodeKey, Push,
-    TableRefusal, TableSnapshot, Value,
+    CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigReport, DataType, NodeDescription, NodeKey, Push, TableRefusal,
+    TableSnapshot, Value,
 };
 use unum_proto::schemas;
 use unum_proto::stored::history_step::Kind as HistoryStep;
-use unum_server::service::builtin_tables::conformed;
+use unum_server::test_support::conformed;
 use unum_sql::Error;
 use unum_sql::running::{Running, scope};
 
@@ -58,10 +58,8 @@ impl Fleet {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().join("history"), None).unwrap();
         let now_us = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() as i64 * SECOND_US;
-        let (state, writer) = (State::default(), Writer::new(store.clone()));
-        let mut fleet = Self { state, store, writer, now_us, at_us: now_us, offset_us: 0, _directory: directory };
-        fleet.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::V2 });
-        fleet
+        let (state, writer) = (crate::fixture::empty_state(), Writer::new(store.clone()));
+        Self { state, store, writer, now_us, at_us: now_us, offset_us: 0, _directory: directory }
     }
 
     /// One node with a row of NULLs in every built-in table, and one sample.
