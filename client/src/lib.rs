@@ -57,13 +57,13 @@ pub use unum_host::{
 };
 pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue, SettingsOrigin, TableOptions};
 pub use unum_sdk::{
-    Ack, Address, BackupOptions, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder, ClusterId, Column,
-    ColumnName, ColumnTypes, Consistency, DataType, Diagnostic, DiagnosticCode, DiagnosticLevel, Enrollee,
-    EnrollmentScope, EnrolmentToken, Error, ErrorCode, FeatureLevel, Follower, Found, FromValue, Invalid,
+    Ack, Address, BackupOptions, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder,
+    ClusterId, Column, ColumnName, ColumnTypes, Consistency, DataType, Diagnostic, DiagnosticCode, DiagnosticLevel,
+    Enrollee, EnrollmentScope, EnrolmentToken, Error, ErrorCode, FeatureLevel, Follower, Found, FromValue, Invalid,
     IssuedCertificate, Kept, LiveResult, MemberStatus, MemberVersion, NodeDescription, NodeKey, NodeName, OwnInstance,
-    Part, PendingResult, Publisher, QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName,
-    TableRefusal, TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export,
-    keep_renewed, keep_up, kill, state_directory, to_value,
+    Part, PendingResult, Publisher, QueryResult, ReplicaId, ReplicaStatus, Row, Table, TableName, TableRefusal,
+    TableSchema, TableSnapshot, UpgradeStatus, Value, ValueRef, Watch, WatchBatch, backup, certs, export, keep_renewed,
+    keep_up, kill, state_directory, to_value,
 };
 #[doc(hidden)]
 pub use unum_sdk::{compression, multiset, result};
@@ -86,7 +86,8 @@ pub mod config {
 pub mod sources {
     pub use unum_agent::open;
     pub use unum_agent::source::{
-        Cluster, Kind, Missing, Persistence, Reading, Secret, SetOutcome, Source, SourceSpec, TableSelection, Tls, Updated, duration,
+        Cluster, Kind, Missing, Persistence, Reading, Secret, SetOutcome, Source, SourceSpec, TableSelection, Tls,
+        Updated, duration,
     };
     pub use unum_host::process::{ProcessFacts, ProcessWatch};
     pub use unum_proto::schemas as tables;

@@ -13,14 +13,17 @@ pub const NOT_UPDATED: &str = "stale: the node's last push did not update this t
 /// The refusal of a rollout command that was built from an outdated state.
 pub const OUTDATED: &str = "the configuration changed concurrently";
 
+/// Whether a table refusal marks the rows as stale.
 pub fn is_stale(refusal: &str) -> bool {
     refusal.starts_with(STALE_PREFIX)
 }
 
+/// Whether a table refusal is [`NOT_UPDATED`].
 pub fn is_not_updated(refusal: &str) -> bool {
     refusal == NOT_UPDATED
 }
 
+/// Whether a refusal is [`OUTDATED`].
 pub fn is_outdated(refusal: &str) -> bool {
     refusal == OUTDATED
 }

@@ -23,6 +23,7 @@ mod transaction;
 
 pub use unum_parsers as parsers;
 
-pub use self::engines::{open, 
-    check_heap_profile, check_logs, check_password_file, heap_profile_examples, log_examples, password_file_examples,
+pub use self::engines::{
+    check_heap_profile, check_logs, check_password_file, heap_profile_examples, log_examples, open,
+    password_file_examples,
 };

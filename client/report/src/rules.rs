@@ -94,8 +94,7 @@ ORDER BY is_surplus, severity_rank, started_at, id",
     match table.source.status {
         Status::Ok => table.source.warnings.extend(without_rules(context).await?),
         Status::NoData => {
-            table.source.message =
-                Some("this cluster has no rules; upgrade its replicas and run `unum upgrade finalize`".into());
+            table.source.message = Some("this cluster has no rules".into());
         }
         Status::Withheld | Status::Failed => {}
     }

@@ -52,7 +52,7 @@ impl Client {
     /// Lists the retained blocks of the history, oldest first.
     ///
     /// # Errors
-    /// Fails without the `BACKUP` privilege, below feature level 2, or if no replica answers in time.
+    /// Fails without the `BACKUP` privilege, or if no replica answers in time.
     pub async fn history_blocks(&self) -> Result<Vec<Block>, Error> {
         let attempt =
             |endpoint: Endpoint, time: Time| async move { transport::list_blocks(&endpoint, time.share).await };

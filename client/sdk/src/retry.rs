@@ -202,7 +202,17 @@ struct Call<'a> {
 impl<'a> Call<'a> {
     fn new(endpoints: &'a Endpoints, started: Instant, timeout: Duration, repeat: Repeat) -> Self {
         let (deadline, last) = (started + timeout, NO_TIME.to_owned());
-        Self { endpoints, timeout, deadline, repeat, has_reached: false, unknown: false, died: false, last, cause: DiagnosticCode::Timeout }
+        Self {
+            endpoints,
+            timeout,
+            deadline,
+            repeat,
+            has_reached: false,
+            unknown: false,
+            died: false,
+            last,
+            cause: DiagnosticCode::Timeout,
+        }
     }
 
     /// Checks the validity period locally. A replica rejects an invalid certificate by closing the connection, often

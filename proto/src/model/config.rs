@@ -326,7 +326,7 @@ impl ConfigReport {
     }
 }
 
-/// Optional additions to a [`ConfigReport`]. Clusters below feature level 2 ignore them.
+/// Optional additions to a [`ConfigReport`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReportDetails {
@@ -338,7 +338,7 @@ pub struct ReportDetails {
     /// Whether the node created a persistent override for a setting that had none. Rolling back the change then asks
     /// the node to remove the override.
     pub added_override: bool,
-    /// Whether the node recorded its earlier state and checked the result. Ignored below feature level 4.
+    /// Whether the node recorded its earlier state and checked the result.
     pub is_verified: bool,
     /// With [`ConfigOutcome::Failed`]: the node cannot apply the value yet, for example because its database is down.
     /// The value stays pending, and the handler gets it again with the same attempt number.

@@ -49,7 +49,11 @@ pub struct SqlSession {
 
 impl SqlSession {
     /// Creates a session, checking its size limits.
-    pub fn new(schema: String, variables: BTreeMap<String, String>, warnings: Vec<Diagnostic>) -> Result<Self, Invalid> {
+    pub fn new(
+        schema: String,
+        variables: BTreeMap<String, String>,
+        warnings: Vec<Diagnostic>,
+    ) -> Result<Self, Invalid> {
         at_most("the session's schema", schema.chars().count(), DESCRIPTION_CHARS_MAX, "characters")?;
         at_most("the session", variables.len(), SESSION_VARIABLES_MAX, "variables")?;
         for text in variables.iter().flat_map(|(name, value)| [name, value]) {

@@ -1,4 +1,4 @@
-//! What agents push for `CREATE COLLECTOR`, from feature level 4 on.
+//! What agents push for `CREATE COLLECTOR`.
 
 use super::PublishedTable;
 use crate::model::DataType::{Bool, Float64, Text, Timestamp, UInt64};

@@ -1,7 +1,7 @@
 //! The schemas that this version's sources publish.
 //!
-//! The constants of the parent module keep the columns of feature level 1, because released programs build rows for
-//! them and replicas pad pushes to them. Later columns are appended here.
+//! The constants of the parent module keep the columns of feature level 1, because replicas pad pushes to them. Later
+//! columns are appended here.
 
 use super::{PublishedTable, evidence, statements_summary, workload};
 use crate::model::DataType::{self, Bool, Float64, Int64, Text, Timestamp, UInt64};
@@ -27,7 +27,7 @@ macro_rules! extended {
     }};
 }
 
-/// Statement statistics. Replicas accept the added columns from feature level 2 on.
+/// Statement statistics.
 pub const STATEMENTS_SUMMARY: PublishedTable = extended!(
     statements_summary::TABLE,
     &[
@@ -67,7 +67,7 @@ const LEVEL_1_CONFIG: PublishedTable = PublishedTable {
     columns: CONFIG_COLUMNS,
 };
 
-/// A node's settings. Publishers send the added columns from feature level 4 on.
+/// A node's settings.
 #[doc(hidden)]
 pub const CONFIG: PublishedTable = extended!(
     LEVEL_1_CONFIG,
@@ -101,7 +101,7 @@ pub const SOURCES: PublishedTable = extended!(
     ]
 );
 
-/// What the collectors of database sources cost their servers. Agents publish it from feature level 4 on.
+/// What the collectors of database sources cost their servers.
 pub const SOURCE_COSTS: PublishedTable = PublishedTable {
     name: "source_costs",
     comment: "Time that each collector of a database source takes on the server, and how often it runs",
@@ -116,7 +116,7 @@ pub const SOURCE_COSTS: PublishedTable = PublishedTable {
     ],
 };
 
-/// The problems that `sources` describes in prose. Agents publish it from feature level 4 on.
+/// The problems that `sources` describes in prose.
 pub const SOURCE_PROBLEMS: PublishedTable = PublishedTable {
     name: "source_problems",
     comment: "Data that sources cannot provide; one row per problem",
@@ -131,7 +131,7 @@ pub const SOURCE_PROBLEMS: PublishedTable = PublishedTable {
     ],
 };
 
-/// The parts of a process's heap. Agents publish it from feature level 4 on.
+/// The parts of a process's heap.
 pub const MEMORY_CONSUMERS: PublishedTable = PublishedTable {
     name: "memory_consumers",
     comment: "The 50 largest consumers of a process's heap, and the sum of the others",
@@ -142,7 +142,7 @@ pub const MEMORY_CONSUMERS: PublishedTable = PublishedTable {
     ],
 };
 
-/// The structure of a database's tables. Agents publish it from feature level 4 on.
+/// The structure of a database's tables.
 pub const TABLE_DEFINITIONS: PublishedTable = PublishedTable {
     name: "table_definitions",
     comment: "Columns, indexes, constraints and triggers; one row per table",

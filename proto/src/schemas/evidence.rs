@@ -3,7 +3,7 @@
 use crate::model::DataType::{Bool, Float64, Text, Timestamp, UInt64};
 use crate::schemas::PublishedTable;
 
-/// The tables with statement text. Replicas restrict them from feature level 3 on, so agents withhold them until then.
+/// The tables with statement text. Replicas restrict who may read them.
 #[doc(hidden)]
 pub const RESTRICTED: &[PublishedTable] = &[SESSION_ACTIVITY, ERRORS, LOG, EVENTS, PLANS];
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{ColumnName, DataType, FeatureLevel, NodeKey, ReplicaId, TableName, Who};
+use unum_proto::model::{ColumnName, DataType, NodeKey, ReplicaId, TableName, Who};
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::stored::change::Kind;
 

@@ -99,19 +99,16 @@ fn validate(definition: &CollectorDefinition) -> Result<&CollectorScope, String>
 
 impl State {
     /// The collector with this name, unless it was dropped.
-    #[doc(hidden)]
     pub fn collector(&self, name: &str) -> Option<&Collector> {
         self.collectors.get(name).map(|collector| collector.value()).filter(|collector| collector.definition.is_some())
     }
 
     /// The current collectors, by name.
-    #[doc(hidden)]
     pub fn collectors(&self) -> impl Iterator<Item = (&str, &Collector, &CollectorDefinition)> {
         self.collectors.iter().filter_map(|(name, own)| Some((name.as_str(), own.value(), own.definition.as_ref()?)))
     }
 
     /// Whether a collector was ever created. From then on, `collector_runs` is Unum's table.
-    #[doc(hidden)]
     pub fn uses_collectors(&self) -> bool {
         !self.collectors.is_empty()
     }

@@ -63,7 +63,6 @@ pub mod views;
 mod widening;
 
 pub use addresses::Addresses;
-#[doc(hidden)]
 pub use apply::Affected;
 pub use apply::Applied;
 pub use command::{Command, DecodeError, LivenessChange, Outcome, StampedPush, TooLarge};
@@ -77,7 +76,7 @@ pub use publisher::{Publisher, Rival};
 pub use publisher_identity::{AuthMethod, PublisherCredentials};
 pub use replay::level_of_builtin_rule;
 pub use schema::{ColumnFacts, KnownSchema, Widened};
-pub use segments::{Abandoned, PackedRun, Piece, Pieces, Provenance, Run, Unfinished, UploadProgress};
+pub use segments::{Abandoned, PackedRun, Piece, Pieces, Provenance, Unfinished, UploadProgress};
 pub use state::{NODES_MAX, Snapshot, State, TABLES_MAX, Table};
 pub use stored::{ROW_BYTES, StoredRow, StoredRows};
 pub use unused::{SchemaObject, Unused};

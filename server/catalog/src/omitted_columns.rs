@@ -1,6 +1,6 @@
 //! The columns that a node does not publish, from feature level 5 on. Its rows cannot tell them from NULLs.
 
-use unum_proto::model::{CONFIG_TABLE, FeatureLevel, NodeKey, TableName, TableSchema};
+use unum_proto::model::{CONFIG_TABLE, NodeKey, TableName, TableSchema};
 use unum_proto::stored::OmittedColumns;
 
 use crate::State;

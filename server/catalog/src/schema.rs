@@ -8,9 +8,7 @@ use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::limits::COLUMNS_MAX;
-use unum_proto::model::{
-    Column, DataType, FeatureLevel, NodeKey, Placement, TableSchema, TableSnapshot, Value, ValueRef,
-};
+use unum_proto::model::{Column, DataType, NodeKey, Placement, TableSchema, TableSnapshot, Value, ValueRef};
 use unum_proto::stored::{Refusal, RefusalCode};
 
 use crate::State;

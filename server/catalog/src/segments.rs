@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use imbl::Vector;
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{NodeKey, Row, TableName};
+use unum_proto::model::{NodeKey, TableName};
 
 use crate::{Hashed, Snapshot, State, StoredRow, StoredRows, Table};
 

@@ -17,7 +17,7 @@ use crate::addresses::Addresses;
 use crate::change::ChangeKeys;
 use crate::collectors::Collectors;
 use crate::columnar::chunks::Chunks;
-use crate::config::{Config, HeldTypeValues, Setting, TypeValues};
+use crate::config::{Config, Setting, TypeValues};
 use crate::encoding::record_kind::{DECLARATIONS, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS};
 use crate::encoding::record_map::RecordMap;
 use crate::encoding::state_hash::{Hashed, Part};
@@ -27,6 +27,7 @@ use crate::past::{Fences, Sizes};
 use crate::producers::Ended;
 use crate::publisher::Publisher;
 use crate::rbac::{Account, EnrolmentGrant, TokenHash};
+use crate::replay::HeldTypeValues;
 use crate::rules::Rules;
 use crate::schema::KnownSchema;
 use crate::segments::{Pieces, Unfinished};
@@ -231,7 +232,6 @@ impl State {
     }
 
     /// Fault injection: restores table snapshots that `older` has and this state lacks.
-    #[doc(hidden)]
     pub fn keep_rows_of(&mut self, older: &Self) {
         for (name, of_older) in &older.tables {
             let Some(mut table) = self.tables.get(name).map(|table| Table::clone(table)) else { continue };

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{DataType, FeatureLevel, NodeKey, TableName, ValueRef};
+use unum_proto::model::{DataType, NodeKey, TableName, ValueRef};
 
 use crate::apply::Transition;
 use crate::{ColumnFacts, Hashed, KnownSchema, State, Table, Widened};
@@ -97,6 +97,7 @@ impl Transition<'_> {
 #[cfg(test)]
 mod tests {
     use unum_proto::model::DataType::{Bool, Bytes, Float64, Int64, Text};
+    use unum_proto::model::FeatureLevel;
     use unum_proto::model::Value;
     use unum_proto::model::{Kept, NodeDescription, Part, Placement, Push, TableSchema, TableSnapshot};
 

@@ -97,7 +97,6 @@ pub const fn planted(_: Bug) -> bool {
 }
 
 /// Panics if `UNUM_PLANTED_PANIC` is set to `place`, in builds that contain the planted bugs.
-#[doc(hidden)]
 pub fn panic_if_planted(place: &str) {
     static PLACE: std::sync::OnceLock<Option<String>> = std::sync::OnceLock::new();
     if cfg!(any(debug_assertions, feature = "planted-bugs")) {

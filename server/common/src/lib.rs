@@ -11,7 +11,6 @@ pub mod clock;
 pub mod disk;
 pub mod fair_share;
 pub mod fault_injection;
-#[doc(hidden)]
 #[allow(clippy::unwrap_used)]
 pub mod fixtures;
 pub mod log_throttle;

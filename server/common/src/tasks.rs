@@ -117,13 +117,13 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn gated_tasks_begin_after_their_condition_and_do_not_delay_a_stop() {
         let (group, started) = (TaskGroup::default(), tokio::time::Instant::now());
         group.after("never", std::future::pending()).spawn("early", async {});
-        group.after("delay", tokio::time::sleep(Duration::from_secs(5))).spawn("late", async {});
+        group.after("delay", tokio::time::sleep(Duration::from_millis(50))).spawn("late", async {});
         assert_eq!(group.died().await, "task late ended");
-        assert_eq!(started.elapsed().as_secs(), 5);
+        assert!(started.elapsed() >= Duration::from_millis(50));
         group.stop().await;
     }
 

@@ -60,7 +60,6 @@ mod read;
 mod recovery;
 mod snapshot;
 mod state_machine;
-#[doc(hidden)]
 #[allow(clippy::unwrap_used)]
 pub mod test_util;
 pub mod transport;
@@ -75,7 +74,6 @@ pub use log::compaction::Bounds as CompactionBounds;
 pub use log::fingerprint::Fingerprint;
 pub use membership::eviction::{Stop, StopReason};
 pub use membership::{Member, Members, Role, listed};
-#[doc(hidden)]
 pub use node_streams::NodeUpdates;
 pub use pending_samples::PendingSamples;
 pub use read::barrier::{ReadBarrier, RoundError, RoundSource};

@@ -4,7 +4,6 @@
 //! change quadratic in its targets.
 
 use std::collections::BTreeMap;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -45,19 +44,16 @@ pub struct NodeUpdates {
 
 impl Group {
     /// Signals changes to a node's desired values. Subscribe before reading the state.
-    #[doc(hidden)]
     pub fn setting_updates(&self, node: &NodeKey) -> NodeUpdates {
         self.newest.streams().subscribe(Topic::Settings, node)
     }
 
     /// Signals changes to a node's kill requests. Subscribe before reading the state.
-    #[doc(hidden)]
     pub fn kill_updates(&self, node: &NodeKey) -> NodeUpdates {
         self.newest.streams().subscribe(Topic::Kills, node)
     }
 
     /// Signals changes to any collector. Subscribe before reading the state.
-    #[doc(hidden)]
     pub fn collector_updates(&self, node: &NodeKey) -> NodeUpdates {
         self.newest.streams().subscribe(Topic::Collectors, node)
     }
@@ -75,10 +71,6 @@ impl Drop for NodeUpdates {
         self.all.0.streams.lock().remove(&self.key);
     }
 }
-
-// A released type contains a subscription, and has these traits.
-impl UnwindSafe for NodeUpdates {}
-impl RefUnwindSafe for NodeUpdates {}
 
 impl std::fmt::Debug for NodeUpdates {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use unum_catalog::{Command, Outcome, Proposal};
 use unum_common::clock;
-use unum_proto::model::FeatureLevel;
 
 pub(crate) use self::queue::NodeWrites;
 use self::queue::{CloseOnDrop, Waiting};
@@ -34,7 +33,6 @@ impl Group {
     ///
     /// # Errors
     /// Also [`ProposeError::Unavailable`], if the queue is full, the write waited too long or the replica is stopping.
-    #[doc(hidden)]
     pub async fn propose_for_node<O>(&self, proposal: &Proposal<O>) -> Result<O, ProposeError> {
         let outcome = self.node_writes.enqueue(proposal.command())?.await;
         read(proposal, outcome.map_err(|_| ProposeError::OutcomeUnknown("the replica is stopping".into()))??)
@@ -138,5 +136,4 @@ mod tests {
         let first = group.newest.state().revision + 1;
         assert_eq!(register(&group, [1, 1, 2, 1].into_iter()).await, (vec![first, first + 1, first, first + 2], 3));
     }
-
 }

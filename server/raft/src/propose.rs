@@ -38,7 +38,10 @@ impl Group {
     pub fn require_floor(&self) -> Result<(), String> {
         let (level, floor) = (self.newest.state().level(), FeatureLevel::FLOOR);
         if level < floor {
-            return Err(format!("replica {} is at feature level {level}, and serves from level {floor} on", self.replica()));
+            return Err(format!(
+                "replica {} is at feature level {level}, and serves from level {floor} on",
+                self.replica()
+            ));
         }
         Ok(())
     }

@@ -56,7 +56,6 @@ pub use exec::memory::QueryMemory;
 pub use exec::shared_memory::SharedMemory;
 pub use limits::Limits;
 pub use mysql::{running, warnings};
-#[doc(hidden)]
 pub use optimizer::workarounds::disable_workaround;
 pub use plan::local_times::LOCAL_TIME;
 pub use plan::origins::{Origin, Origins};
@@ -71,10 +70,8 @@ pub use syntax::modes::{has_no_escapes, plain};
 pub use syntax::names::{self, current_schema};
 pub use syntax::script::{Bound, parameters, statements, with_literals};
 pub use tables::information_schema::pushed::instance;
-#[doc(hidden)]
 pub use tables::information_schema::pushed_audit_log::writes_audit_entries;
 pub use tables::lookup::SmallRows;
-#[doc(hidden)]
 pub use tables::overdue::OverdueNodes;
 pub use tables::read_context::{AlarmRow, Coverage, Live, ReadContext, ReplicaRow};
 pub use tables::reader::Reader;

@@ -74,7 +74,6 @@ impl Prepared {
 
     /// Whether the statement reports the previous statement's warnings. Its footer repeats them, so that the session
     /// keeps them.
-    #[doc(hidden)]
     pub fn repeats_warnings(&self) -> bool {
         matches!(&self.action, Action::Read(Read::New(select)) if select.kind == ResultKind::Warnings)
     }
@@ -103,8 +102,8 @@ impl Prepared {
                 | Command::KillSession(_)
                 | Command::RecordEvent { .. }
                 | Command::View(_)
-| Command::Collector(_)
-| Command::TableOptions(_)
+                | Command::Collector(_)
+                | Command::TableOptions(_)
                 | Command::History(_)
                 | Command::Rule(_)
                 | Command::BeginSnapshot(_)

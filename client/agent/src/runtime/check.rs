@@ -35,7 +35,7 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
         warnings::of_node(declared).iter().for_each(|warning| tracing::warn!("{warning}"));
         let mut membership = Membership::default();
         if declared.discover
-            && let Err(why) = membership.refresh(&declared.sources[0].spec).await
+            && let Err(why) = membership.refresh(&declared.sources[0]).await
         {
             failing += 1;
             let why = remedies::for_source(declared.sources[0].engine(), &declared.sources[0], why);
@@ -96,9 +96,7 @@ pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result
 async fn show_script(source: &Numbered, print: Print) -> Result<(), Error> {
     let Some(database) = source.engine.database() else { return Ok(()) };
     let capabilities = Vec::from_iter(source.spec.allow_kill.then_some(Capability::Kill));
-    let missing = async {
-        database.accounts(&source.spec, &source.program)?.missing(&capabilities).await
-    };
+    let missing = async { database.accounts(&source.spec, &source.program)?.missing(&capabilities).await };
     let script = match within(SCRIPT_TIMEOUT, missing).await {
         Ok(script) => script,
         Err(why) => return print(&format!("{}: cannot list the missing privileges: {why}", source.node)),

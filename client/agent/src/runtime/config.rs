@@ -321,8 +321,7 @@ async fn list(commands: &Commands, command: &str, timeout: Duration) -> Result<V
     if output.len() > LISTED_BYTES_MAX {
         return Err(to_error(format!("output exceeds {LISTED_BYTES_MAX} bytes; list fewer keys")));
     }
-    let text =
-        String::from_utf8(output).map_err(|e| to_error(format!("output is not UTF-8: {e}; pipe it through iconv")))?;
+    let text = unum_proto::text::decode(&output).map_err(|invalid| to_error(invalid.to_string()))?;
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     // Report only the line number, because the line may contain a secret.
     lines.map(|(at, line)| parse(line.trim()).map_err(|e| to_error(format!("line {}: {e}", at + 1)))).collect()

@@ -12,9 +12,9 @@ use tokio_util::task::AbortOnDropHandle;
 use unum_proto::model::config::CLUSTER_NODE_LABEL;
 use unum_proto::model::limits::NODE_NAME_CHARS_MAX;
 
-use crate::source::Scope;
 use super::manifest::NodeSpec;
 use crate::engines::{self, MEMBERS_MAX, Member, members, remedies};
+use crate::source::Scope;
 use crate::source::{SourceError, SourceSpec, Tls};
 
 /// The member list is refreshed once every this many polling intervals.
@@ -154,8 +154,7 @@ struct Discovery {
 
 impl Discoveries {
     fn membership(&self, node: &NodeSpec) -> Membership {
-        let has_address =
-            |known: &&Discovery| node.discover && known.template.address() == node.sources[0].spec.address();
+        let has_address = |known: &&Discovery| node.discover && known.template.address() == node.sources[0].address();
         let known = self.0.get(&(node.node_type.clone(), node.id.clone())).filter(has_address);
         known.map(|known| known.membership.borrow().clone()).unwrap_or_default()
     }
@@ -172,7 +171,7 @@ impl Discoveries {
     pub(super) fn supervise(&mut self, declared: &[NodeSpec]) {
         let mut running = BTreeMap::new();
         for node in declared.iter().filter(|node| node.discover) {
-            let (name, template) = ((node.node_type.clone(), node.id.clone()), &node.sources[0].spec);
+            let (name, template) = ((node.node_type.clone(), node.id.clone()), &node.sources[0]);
             let known = self.membership(node);
             let kept = self.0.remove(&name).filter(|old| old.template == *template && !old.task.is_finished());
             running.insert(name, kept.unwrap_or_else(|| Discovery::start(template.clone(), known)));
@@ -225,8 +224,7 @@ mod tests {
         );
         nodes.iter().for_each(|node| drop(node.numbered(None).unwrap()));
         assert_ne!(nodes[1].id, nodes[2].id);
-        let access =
-            |at: usize| (nodes[0].sources[at].spec.url.as_deref(), nodes[0].sources[at].spec.password.is_some());
+        let access = |at: usize| (nodes[0].sources[at].url.as_deref(), nodes[0].sources[at].password.is_some());
         assert_eq!(access(0), (Some("mysql://u@[2001:db8::1]:4000?ssl-mode=REQUIRED"), true));
         assert_eq!(access(1), (Some("http://[2001:db8::1]:10080"), false));
     }

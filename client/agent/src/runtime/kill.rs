@@ -14,7 +14,7 @@ use crate::readers::kill::kill;
 pub(super) fn start(node: &mut Node, spec: &NodeSpec, program: &Program) -> Result<(), String> {
     // At most one source of a node publishes `processlist`.
     let Some(source) = spec.sources.iter().find(|source| source.has_sessions()) else { return Ok(()) };
-    let database = Arc::new(if source.spec.allow_kill { source.engine.sessions(&source.spec, program)? } else { None });
+    let database = Arc::new(if source.allow_kill { source.engine().sessions(source, program)? } else { None });
     let refusal = format!(
         "its agent does not allow it; to set allow_kill = true, run on the agent's host: unum database allow {}/{} kill \
          --admin USER",

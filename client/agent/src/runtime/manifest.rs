@@ -12,13 +12,15 @@ use unum_proto::model::secrets::{is_secret, is_secret_value};
 use unum_proto::schemas;
 use unum_proto::schemas::current::MEMORY_CONSUMERS;
 use unum_proto::schemas::evidence::{EVENTS, LOG, PLANS};
+use unum_proto::text::decode;
 use unum_sdk::{Error, NodeKey};
 
-use crate::source::Scope;
 use super::poll::Numbered;
 use crate::engines::{Engine, remedies};
 use crate::readers::budget::Budget;
-use crate::readers::context::{Context};
+use crate::readers::context::Context;
+use crate::source::Scope;
+use crate::source::SourceSpec;
 use crate::source::{self, Tls};
 
 /// Size limit for the agent's configuration file.
@@ -136,7 +138,7 @@ impl Manifest {
 #[cfg(unix)]
 fn warn_of_readers(path: &Path, text: &[u8]) {
     use std::os::unix::fs::PermissionsExt;
-    let has_password = String::from_utf8_lossy(text).lines().any(|line| {
+    let has_password = decode(text).unwrap_or_default().lines().any(|line| {
         let parts = line.split_once("://").and_then(|(_, rest)| rest.split_once('@'));
         parts.is_some_and(|(login, _)| login.contains(':'))
     });
@@ -158,14 +160,14 @@ impl File {
     /// template does not stop all monitoring.
     pub(crate) fn parse_reloaded(text: &[u8]) -> Result<Self, String> {
         let file = Self::parse(text)?;
-        if file.nodes.is_empty() && !String::from_utf8_lossy(text).contains(HEADER.trim_end()) {
+        if file.nodes.is_empty() && !decode(text).unwrap_or_default().contains(HEADER.trim_end()) {
             return Err("no nodes are defined; restore the file, or stop the agent".into());
         }
         Ok(file)
     }
 
     pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
-        let text = std::str::from_utf8(text).map_err(|e| format!("the file is not UTF-8: {e}; save it as UTF-8"))?;
+        let text = &decode(text).map_err(|invalid| invalid.to_string())?;
         let file: Self = toml::from_str(text).map_err(|e| describe_parse_error(text, &e))?;
         let mut keys = Vec::new();
         for node in &file.nodes {

@@ -1,17 +1,14 @@
 //! The push loop of one node: holds the lease on its name and pushes its feeds' tables sequentially.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use unum_host::collect::host_ip;
-use unum_proto::model::FeatureLevel;
 use unum_proto::model::limits::PUSH_TABLES_MAX;
-use unum_proto::schemas::{current, statements_summary};
-use unum_sdk::config::{CONFIG_TABLE, ConfigTransactions, Subscription};
+use unum_sdk::config::{ConfigTransactions, Subscription};
 use unum_sdk::{Error, NodeKey, Publisher, TableName, TableRefusal, TableSnapshot};
 
 use super::feed::{Feeder, RefreshTrigger, feeds};
@@ -199,7 +196,8 @@ impl Node {
             self.publisher.set_label(name, value);
         }
         failed.iter().for_each(|(table, why)| self.refused.add(table, why));
-        tables.extend(unchanged.into_iter().filter(|table| self.refused.tables.contains_key(table.schema.name.as_str())));
+        tables
+            .extend(unchanged.into_iter().filter(|table| self.refused.tables.contains_key(table.schema.name.as_str())));
         unread.into_iter().for_each(|unread| self.refused.read(unread));
         if tables.is_empty() && failed.is_empty() {
             return Ok(true);

@@ -168,8 +168,13 @@ async fn poll(source: Numbered, shared: Shared, feeder: Feeder, clusters: Cluste
         if state.failures == 0 {
             let gaps: Vec<_> = state.problems.iter().chain(&state.unavailable).collect();
             let allow_collectors = source.spec.collector.is_some();
-            state.capabilities =
-                Some(capabilities::column(source.engine, source.spec.allow_kill, allow_collectors, &source.wanted, &gaps));
+            state.capabilities = Some(capabilities::column(
+                source.engine,
+                source.spec.allow_kill,
+                allow_collectors,
+                &source.wanted,
+                &gaps,
+            ));
         }
         state.costs = source.budget.rows(&source.name);
         shared.set_state(source.number, state.clone()).await;

@@ -246,12 +246,11 @@ async fn steady_lags(
 /// ones by chance.
 fn database_time(case: Case<'_>) -> Outcome<f64> {
     let mut highest = 0.0_f64;
-    for (table, seconds) in [("statements_summary", "IF(is_top_level IS FALSE, 0, sum_latency / 1e9)"), ("session_samples", "db_time_s")] {
-        let sql = format!(
-            "SELECT SUM({seconds}) AS time_s FROM {} t WHERE {}",
-            case.range.call("totals", table),
-            case.own()
-        );
+    for (table, seconds) in
+        [("statements_summary", "IF(is_top_level IS FALSE, 0, sum_latency / 1e9)"), ("session_samples", "db_time_s")]
+    {
+        let sql =
+            format!("SELECT SUM({seconds}) AS time_s FROM {} t WHERE {}", case.range.call("totals", table), case.own());
         highest = highest.max(case.query("Shares of database time", sql)?.first("time_s"));
     }
     Ok(highest)

@@ -94,9 +94,8 @@ FROM {} t WHERE {nodes} GROUP BY 1, 2",
 
 pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     let (nodes, requests) = (context.nodes.databases(), Measure::Requests.sql_list());
-    let from = |range: &Range, table: &str| {
-        format!("FROM {} t WHERE {nodes} AND interval_s > 0", range.call("totals", table))
-    };
+    let from =
+        |range: &Range, table: &str| format!("FROM {} t WHERE {nodes} AND interval_s > 0", range.call("totals", table));
     let by_node = |range: &Range| {
         let time = "CASE metric WHEN 'statements.time_s' THEN number WHEN 'active_time' THEN number / 1000 END";
         format!(

@@ -33,7 +33,7 @@ fn of_rcgen(error: rcgen::Error) -> String {
 }
 
 fn read_file(dir: &Path, name: &str) -> Result<String, String> {
-    fs::read_to_string(dir.join(name)).map_err(path_error(&dir.join(name)))
+    unum_proto::text::read_file(dir.join(name)).map_err(path_error(&dir.join(name)))
 }
 
 fn authority_id(dir: &Path) -> Result<AuthorityId, String> {

@@ -65,12 +65,7 @@ impl Client {
     }
 
     /// The request for a statement of this client.
-    pub(crate) fn statement(
-        &self,
-        sql: &str,
-        parameters: Vec<Value>,
-        session: SqlSession,
-    ) -> Result<Query, Error> {
+    pub(crate) fn statement(&self, sql: &str, parameters: Vec<Value>, session: SqlSession) -> Result<Query, Error> {
         let query = Query {
             // Always send an idempotency key, because only the replica knows whether the statement makes a change.
             change_key: format!("{:032x}", rand::random::<u128>()),
@@ -94,8 +89,7 @@ impl Client {
         session: SqlSession,
     ) -> Result<transport::RawResult, Error> {
         let query = &self.statement(sql, parameters, session)?;
-        let attempt =
-            |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time).await };
+        let attempt = |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time).await };
         let repeat = if only_reads(sql) { Repeat::Read } else { Repeat::Idempotent };
         let result = retry::over_endpoints(&self.endpoints, self.timeout, repeat, attempt).await?;
         self.session.observe(result.header.revision);

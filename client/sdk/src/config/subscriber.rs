@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, FeatureLevel, ReportDetails};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, ReportDetails};
 use unum_proto::pki::sealed_secret::OpeningKey;
 
 use super::reporter::{Report, Reporter};

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio_util::task::AbortOnDropHandle;
+use unum_proto::model::DiagnosticCode;
 use unum_proto::model::Value;
 
 pub use self::pending::{PendingResult, block_on};
@@ -150,7 +151,11 @@ impl<T: Send + Sync + 'static> Follower<T> {
     ) -> Result<LiveResult<T>, Error> {
         let arrival = self.latest.wait_for(move |latest| latest.result.as_ref().is_some_and(&is_awaited));
         let has_arrived = matches!(tokio::time::timeout(timeout, arrival).await, Ok(Ok(_)));
-        let late = || Error::Deadline { timeout, last: "the awaited result has not arrived".into() };
+        let late = || Error::Deadline {
+            timeout,
+            last: "the awaited result has not arrived".into(),
+            cause: DiagnosticCode::Timeout,
+        };
         self.get().filter(|_| has_arrived).ok_or_else(|| self.error().unwrap_or_else(late))
     }
 }

@@ -17,9 +17,7 @@ pub(crate) trait ResultRow {
     fn datum(&self, position: usize) -> Datum<'_>;
 }
 
-pub(crate) fn decode_rows<T: DeserializeOwned>(
-    rows: impl Iterator<Item = impl ResultRow>
-) -> Result<Vec<T>, Error> {
+pub(crate) fn decode_rows<T: DeserializeOwned>(rows: impl Iterator<Item = impl ResultRow>) -> Result<Vec<T>, Error> {
     let mut choices = Vec::new();
     let decoded = rows.enumerate().map(|(index, row)| {
         decode_row(&row, &mut choices)
@@ -75,10 +73,7 @@ impl Form {
 }
 
 /// `choices` has the form with which each column starts. It is the one that last succeeded, so most rows need one attempt.
-fn decode_row<T: DeserializeOwned>(
-    row: &dyn ResultRow,
-    choices: &mut Vec<usize>,
-) -> Result<T, DecodeError> {
+fn decode_row<T: DeserializeOwned>(row: &dyn ResultRow, choices: &mut Vec<usize>) -> Result<T, DecodeError> {
     choices.resize(row.width(), 0);
     let mut failures = Vec::new();
     loop {

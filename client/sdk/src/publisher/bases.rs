@@ -1,14 +1,14 @@
 //! The tables that the catalog has acknowledged, which later pushes refer to instead of resending their rows.
 //!
-//! An unchanged table is sent as a name and a revision. From feature level 2 on, a changed table is sent as a delta.
+//! An unchanged table is sent as a name and a revision. A changed table is sent as a delta.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use unum_proto::model::limits::{PUSH_BYTES_MAX, ROW_BYTES_MAX};
 use unum_proto::model::{
-    DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, FeatureLevel, PackedRows, PackedRowsBuilder, Placement, TableDelta,
-    TableName, TableRefusal, TableSchema, TableSnapshot, UnchangedTable, Value,
+    DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, PackedRows, PackedRowsBuilder, Placement, TableDelta, TableName,
+    TableRefusal, TableSchema, TableSnapshot, UnchangedTable, Value,
 };
 
 /// The maximum total size of the deltas in one push. The remaining space is left for tables that are sent in full.

@@ -28,7 +28,7 @@ pub use instance::{OwnInstance, state_directory};
 pub use parts::{split_rows, split_table};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
-use unum_proto::model::{FeatureLevel, Instance, NodeDescription, Registration, TableRefusal, TableSnapshot};
+use unum_proto::model::{Instance, NodeDescription, Registration, TableRefusal, TableSnapshot};
 
 use self::bases::Bases;
 use self::send::Prepared;

@@ -1,7 +1,7 @@
 //! Pushes whose deltas the caller has computed. `unum bench fleet` uses them to avoid comparing whole tables.
 
 use tokio::time::Instant;
-use unum_proto::model::{DeltaPush, FeatureLevel, Push, TableDelta, TableName, UnchangedTable};
+use unum_proto::model::{DeltaPush, Push, TableDelta, TableName, UnchangedTable};
 
 use super::bases::{Bases, DELTAS_BYTES_MAX};
 use super::{Ack, Publisher};

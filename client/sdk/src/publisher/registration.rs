@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::time::Instant;
-use unum_proto::model::{FeatureLevel, NotRegistered, Registration};
+use unum_proto::model::{NotRegistered, Registration};
 
 use crate::attempt::{Attempt, Time};
 use crate::backoff::Backoff;

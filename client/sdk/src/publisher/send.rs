@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
-use unum_proto::model::{DeltaPush, FeatureLevel, Push, PushOutcome, TableName, TableRefusal, TableSnapshot};
+use unum_proto::model::{DeltaPush, Push, PushOutcome, TableName, TableRefusal, TableSnapshot};
 
 use super::bases::{Fallback, Plan};
 use super::{Ack, Publisher, parts};
@@ -34,11 +34,7 @@ impl Publisher {
     }
 
     /// Uploads all but the last part of large tables, and returns the last message and its deadline.
-    async fn prepare(
-        &mut self,
-        mut tables: Vec<TableSnapshot>,
-        whole: bool,
-    ) -> Result<(Arc<Prepared>, Instant), Error> {
+    async fn prepare(&mut self, tables: Vec<TableSnapshot>, whole: bool) -> Result<(Arc<Prepared>, Instant), Error> {
         let mut deadline = Instant::now() + self.timeout;
         // Register before planning, because registration clears the delta bases.
         let epoch = match self.epoch {

@@ -87,8 +87,7 @@ impl Publisher {
     /// delivered again only to a new stream or subscription.
     ///
     /// Subscribe after the lease's first push of `config`, on which inheritance depends, and drop the subscription when
-    /// the lease is lost. Inheritance requires feature level 4, and a replica before version 0.4.0 delivers only
-    /// pending values.
+    /// the lease is lost.
     ///
     /// Give the node the label `unum.settings_in_memory`, or `RESET CONFIG` warns that it keeps its value.
     #[must_use = "dropping it ends the subscription"]

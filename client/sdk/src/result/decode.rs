@@ -23,7 +23,6 @@ impl QueryResult {
     pub fn decode<T: DeserializeOwned>(&self) -> Result<Vec<T>, Error> {
         decode_rows(self.rows())
     }
-
 }
 
 impl ResultRow for Row<'_> {

@@ -17,20 +17,6 @@ pub(super) fn batch(schema: SchemaRef, cells: &Cells, types: &[DataType]) -> Rec
     RecordBatch::try_new_with_options(schema, columns, &options).expect("columns of the types of the schema")
 }
 
-/// Wraps one value in an array. Returns `None` for NULL, which has no type.
-pub(super) fn single(value: ValueRef<'_>) -> Option<ArrayRef> {
-    Some(match value {
-        ValueRef::Null => return None,
-        ValueRef::Bool(value) => Arc::new(BooleanArray::from(vec![value])),
-        ValueRef::Int64(value) => Arc::new(Int64Array::from(vec![value])),
-        ValueRef::UInt64(value) => Arc::new(UInt64Array::from(vec![value])),
-        ValueRef::Float64(value) => Arc::new(Float64Array::from(vec![value])),
-        ValueRef::Text(value) => Arc::new(StringArray::from(vec![value])),
-        ValueRef::Bytes(value) => Arc::new(BinaryArray::from(vec![value])),
-        ValueRef::Timestamp(value) => Arc::new(TimestampMicrosecondArray::from(vec![value])),
-    })
-}
-
 fn column(cells: &Cells, position: usize, of: DataType, as_arrow: &ArrowType) -> ArrayRef {
     let values = (0..cells.rows()).map(|row| cells.get(row, position, of));
     macro_rules! array {

@@ -10,7 +10,7 @@ use arrow::array::RecordBatch;
 use arrow::buffer::Buffer;
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
-use arrow::ipc::convert::fb_to_schema;
+use arrow::ipc::convert::try_fb_to_schema;
 use arrow::ipc::reader::read_record_batch;
 use arrow::ipc::{MessageHeader, root_as_message};
 use bytes::Bytes;
@@ -136,7 +136,7 @@ fn columns(message: &[u8]) -> Result<SchemaRef, ArrowError> {
     let message = root_as_message(message).map_err(|e| ArrowError::IpcError(e.to_string()))?;
     let schema = message.header_as_schema().ok_or_else(|| cut_off("its schema"))?;
     arrow_checks::check_schema(schema)?;
-    Ok(Arc::new(fb_to_schema(schema)))
+    Ok(Arc::new(try_fb_to_schema(schema)?))
 }
 
 /// Returns the length of the first message including its body, or `None` if it is incomplete.

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use tonic::{Code, Streaming};
-use unum_proto::model::{ChangeId, ClusterId, ConfigReports, DesiredValue, FeatureLevel, NodeKey, ReportDetails};
+use tonic::Streaming;
+use unum_proto::model::{ChangeId, ClusterId, ConfigReports, DesiredValue, NodeKey, ReportDetails};
 use unum_proto::net::connector::CLUSTER;
 use unum_proto::pki::sealed_secret::SealingKey;
 use unum_proto::wire;

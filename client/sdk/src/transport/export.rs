@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use tonic::Status;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::wire;
 use unum_proto::wire::history_export_client::HistoryExportClient;

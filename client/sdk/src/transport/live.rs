@@ -36,7 +36,9 @@ impl LiveStream {
         let request = FollowRequest { query: Some(query.into()), resume_token: resume_token.to_owned() };
         let mut client = LiveQueryClient::new(endpoint.channel.clone()).max_decoding_message_size(BATCH_BYTES_MAX);
         match timeout(time.share, client.follow(request)).await {
-            Ok(Ok(replies)) => Ok(Self { endpoint, sql: query.sql.clone(), replies: replies.into_inner(), silence_max: time.rest }),
+            Ok(Ok(replies)) => {
+                Ok(Self { endpoint, sql: query.sql.clone(), replies: replies.into_inner(), silence_max: time.rest })
+            }
             Ok(Err(status)) => Err(to_attempt_at_query(&endpoint, &status, &query.sql)),
             Err(_) => Err(late(&endpoint, time.share)),
         }

@@ -18,7 +18,7 @@ use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
 use unum_proto::model::limits::{LOOKUP_BYTES_MAX, MESSAGE_BYTES_MAX};
-use unum_proto::model::{ResultFooter, Cells, DataType, Query};
+use unum_proto::model::{Cells, DataType, Query, ResultFooter};
 use unum_proto::net::diagnostic;
 use unum_proto::wire::look_up_reply::Outcome;
 use unum_proto::wire::query_client::QueryClient;

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use unum_proto::model::limits::WAIT_MS_MAX;
-use unum_proto::model::{ResultFooter, Query, ResultHeader};
+use unum_proto::model::{Query, ResultFooter, ResultHeader};
 use unum_proto::wire::{QueryReply, QueryRequest};
 
 use super::arrow_result::Schemas;
@@ -46,11 +46,7 @@ const REFUSAL_PAUSE: Duration = Duration::from_millis(30);
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Runs a query at one endpoint. The result must begin within `time.share` and end within `time.rest`.
-pub(crate) async fn execute(
-    endpoint: &Endpoint,
-    query: &Query,
-    time: Time
-) -> Result<RawResult, Attempt> {
+pub(crate) async fn execute(endpoint: &Endpoint, query: &Query, time: Time) -> Result<RawResult, Attempt> {
     match run(endpoint, query, time).await {
         Err(Attempt::Unknown(why)) if Box::pin(is_dead(&endpoint.addr)).await => Err(Attempt::Died(why)),
         done => done,
@@ -105,7 +101,7 @@ async fn run_execute(
     query: &Query,
     started: Instant,
     time: Time,
-    planning: Option<Planning>
+    planning: Option<Planning>,
 ) -> Result<RawResult, Attempt> {
     let left = |time: Duration| time.saturating_sub(started.elapsed()).max(TIME_MIN);
     let memory_bytes_max = time.after_death.then_some(MEMORY_AFTER_DEATH);
@@ -114,7 +110,9 @@ async fn run_execute(
     let opening = Replies::open(endpoint.channel.clone(), QueryRequest::from(&query));
     let opened = tokio::time::timeout(left(time.share) + GRACE, opening).await;
     drop(planning);
-    let replies = opened.map_err(|_| late(endpoint, time.share))?.map_err(|status| to_attempt_at_statement(endpoint, &status, &query.sql))?;
+    let replies = opened
+        .map_err(|_| late(endpoint, time.share))?
+        .map_err(|status| to_attempt_at_statement(endpoint, &status, &query.sql))?;
     // Only a statement with a WAIT clause may extend the caller's timeout.
     let may_wait = query.sql.to_ascii_lowercase().contains("wait");
     let mut receiver = Receiver { endpoint, sql: &query.sql, replies, deadline: started + time.rest + GRACE, may_wait };

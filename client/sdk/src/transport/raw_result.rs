@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use unum_proto::model::{Cells, DataType, Diagnostic, ResultFooter, ResultHeader};
+use unum_proto::model::{Cells, DataType, ResultFooter, ResultHeader};
 
 /// A complete query result.
 #[derive(Debug)]

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use tonic::Code;
 use unum_proto::wire;
 use unum_proto::wire::tables_client::TablesClient;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
-use unum_proto::model::{Diagnostic, Query, ResultFooter, ResultHeader};
+use unum_proto::model::{Query, ResultFooter, ResultHeader};
 use unum_proto::wire;
 use unum_proto::wire::query_watch_client::QueryWatchClient;
 
@@ -55,7 +55,7 @@ impl WatchStream {
         endpoint: Endpoint,
         (query, interval): (&Query, Option<Duration>),
         resume_token: &str,
-        time: Time
+        time: Time,
     ) -> Result<Self, Attempt> {
         let request = wire::WatchRequest {
             query: Some(query.into()),
@@ -68,7 +68,9 @@ impl WatchStream {
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
         match timeout(time.share + GRACE, client.watch(request)).await {
-            Ok(Ok(replies)) => Ok(Self { endpoint, sql: query.sql.clone(), replies: replies.into_inner(), silence_max: time.rest }),
+            Ok(Ok(replies)) => {
+                Ok(Self { endpoint, sql: query.sql.clone(), replies: replies.into_inner(), silence_max: time.rest })
+            }
             Ok(Err(status)) => Err(to_attempt_at_query(&endpoint, &status, &query.sql)),
             Err(_) => Err(late(&endpoint, time.share)),
         }

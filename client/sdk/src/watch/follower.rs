@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch::Sender;
-use unum_proto::model::{DiagnosticCode, Diagnostic, Query, ResultFooter, ResultHeader};
+use unum_proto::model::{DiagnosticCode, Query, ResultFooter, ResultHeader};
 
+use crate::Error;
 use crate::attempt::{Attempt, Time};
 use crate::multiset::Multiset;
 use crate::retry::{self, Repeat};
 use crate::transport::{Endpoint, Endpoints, RawBatch, Update, WatchStream};
-use crate::{Error};
 
 /// The maximum number of rows in a watched result. A replica's own limit is much lower.
 const ROWS_MAX: u64 = 1_000_000;
@@ -84,7 +84,7 @@ impl Follower {
     pub(super) async fn connect(
         &self,
         previous: Option<&Position>,
-        mut failure: Option<Attempt>
+        mut failure: Option<Attempt>,
     ) -> Result<(WatchStream, Position), Error> {
         let resume_token = previous.map_or("", |previous| previous.resume_token.as_str());
         let attempt = |endpoint: Endpoint, time: Time| {
@@ -126,10 +126,7 @@ impl Follower {
     }
 }
 
-async fn advance(
-    stream: &mut WatchStream,
-    previous: Option<&Position>
-) -> Result<Position, Attempt> {
+async fn advance(stream: &mut WatchStream, previous: Option<&Position>) -> Result<Position, Attempt> {
     let batch = stream.next().await?;
     Position::after(previous, batch).map_err(|mismatch| match mismatch {
         Mismatch::Columns => {

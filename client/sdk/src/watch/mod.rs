@@ -80,12 +80,7 @@ impl Client {
         self.open_watch(sql, parameters.into_iter().collect(), None).await
     }
 
-    async fn open_watch(
-        &self,
-        sql: &str,
-        parameters: Vec<Value>,
-        interval: Option<Duration>,
-    ) -> Result<Watch, Error> {
+    async fn open_watch(&self, sql: &str, parameters: Vec<Value>, interval: Option<Duration>) -> Result<Watch, Error> {
         let query = self.statement(sql, parameters, self.sql_session())?;
         let query = Query { timeout: self.timeout, ..query };
         let follower = Arc::new(Follower { endpoints: self.endpoints.clone(), query, interval });

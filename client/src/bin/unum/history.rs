@@ -78,7 +78,7 @@ struct Destination {
 #[expect(clippy::disallowed_methods, reason = "the HTTP client panics without it, and this is Unum's own program")]
 fn install_tls_provider() {
     // This fails only if a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = std::sync::Arc::unwrap_or_clone(unum_proto::pki::tls::provider()).install_default();
 }
 
 /// Reports an error with all of its causes, because an HTTP error's own text omits them.

@@ -1,7 +1,7 @@
 //! `unum upgrade`: the status of a rolling upgrade, and its final step.
 
 use clap::Subcommand;
-use unum_sdk::{Client, Error, FeatureLevel, MemberVersion, UpgradeStatus};
+use unum_sdk::{Error, FeatureLevel, MemberVersion, UpgradeStatus};
 
 use crate::admin::user;
 use crate::{Connection, print};
@@ -16,9 +16,7 @@ pub(crate) enum UpgradeCommand {
 
 pub(crate) async fn run(command: UpgradeCommand) -> Result<(), Error> {
     match command {
-        UpgradeCommand::Status(connection) => {
-            show(&connection.open().await?.upgrade_status().await?)
-        }
+        UpgradeCommand::Status(connection) => show(&connection.open().await?.upgrade_status().await?),
         UpgradeCommand::Finalize(connection) => {
             let client = connection.open().await?.with_user(user());
             let level = client.finalize_upgrade().await?;

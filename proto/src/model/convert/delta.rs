@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::recent_columns::column_name;
 use crate::model::limits::PUSH_BYTES_MAX;
-use crate::model::{Invalid, TableDelta, TableName};
+use crate::model::{Invalid, TableDelta};
 use crate::wire;
 
 /// The minimum size at which a push's deltas are compressed. Below it, compression costs more than it saves.

@@ -9,7 +9,7 @@ use prost::encoding::{
 };
 
 use super::recent_columns::column_name;
-use crate::model::{ColumnName, Invalid, TableDelta, TableName};
+use crate::model::{ColumnName, Invalid, TableDelta};
 
 // The fields of `TableDeltas`, `TableDelta` and `ColumnDelta`. Each key takes one byte.
 const DELTAS: u32 = 1;
@@ -51,12 +51,6 @@ impl TableDelta {
             }
         }
         Ok(deltas)
-    }
-
-    /// [`TableDelta::decode_all`] for an owned buffer.
-    #[doc(hidden)]
-    pub fn decode_owned(bytes: Vec<u8>) -> Result<Vec<Self>, Invalid> {
-        Self::decode_all(&bytes)
     }
 }
 
@@ -121,7 +115,7 @@ fn read_delta(message: &[u8]) -> Result<TableDelta, Invalid> {
             unknown => fields.skip(unknown)?,
         }
     }
-    let table = TableName::of_push(str::from_utf8(table).map_err(malformed)?)?;
+    let table = str::from_utf8(table).map_err(malformed)?.parse()?;
     Ok(TableDelta { table, base_revision, base_rows, collected_at_us, operations: operations.to_vec(), columns })
 }
 

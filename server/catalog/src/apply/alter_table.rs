@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{CONFIG_TABLE, ColumnName, DataType, FeatureLevel, NodeKey, PackedRows, TableName, Value};
+use unum_proto::model::{CONFIG_TABLE, ColumnName, DataType, NodeKey, PackedRows, TableName, Value};
 
 use super::Transition;
 use crate::columnar::chunks::Chunks;

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use unum_proto::model::{
-    DataType, FeatureLevel, Kept, NodeKey, Placement, REPLICA_TYPE, TableName, TableSchema, TableSnapshot, Value,
+    DataType, Kept, NodeKey, Placement, REPLICA_TYPE, TableName, TableSchema, TableSnapshot, Value,
 };
 use unum_proto::stored::AuditEntry;
 
@@ -30,7 +30,9 @@ const COLUMNS: &[(&str, DataType, &str)] = &[
 impl State {
     /// Whether a node's rows of a table are audit entries, which no push can replace and no removal deletes.
     pub(crate) fn is_audit_log(&self, node: &NodeKey, table: &TableName) -> bool {
-        table.as_str() == AUDIT_TABLE && node.node_type.as_str() == REPLICA_TYPE && self.apply_rules().protects_audit_log()
+        table.as_str() == AUDIT_TABLE
+            && node.node_type.as_str() == REPLICA_TYPE
+            && self.apply_rules().protects_audit_log()
     }
 }
 
@@ -62,6 +64,8 @@ impl Transition<'_> {
 
 #[cfg(test)]
 mod tests {
+    use unum_proto::model::FeatureLevel;
+
     use super::*;
     use crate::change::CatalogChange;
     use crate::rbac::{AccountChange, Kind};

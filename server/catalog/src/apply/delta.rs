@@ -11,8 +11,8 @@ use std::borrow::Cow;
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::limits::TIMES_US;
 use unum_proto::model::{
-    ColumnName, DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, DataType, FeatureLevel, NodeKey, PatchError, PatchTarget,
-    Placement, PushOutcome, TableDelta, TableName, ValueRef,
+    ColumnName, DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, DataType, NodeKey, PatchError, PatchTarget, Placement,
+    PushOutcome, TableDelta, TableName, ValueRef,
 };
 
 use super::Transition;

@@ -82,7 +82,6 @@ impl State {
 
     /// Like [`State::apply`], and adds the nodes to notify to `affected`. Returns one outcome, or one for each command
     /// of a valid batch.
-    #[doc(hidden)]
     pub fn apply_tracked(&mut self, revision: u64, command: Command, affected: &mut Affected) -> Vec<Outcome> {
         self.skip(revision);
         if let Err(invalid) = command.check().and_then(|()| command.check_level(self.level())) {

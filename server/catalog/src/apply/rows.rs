@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
-use unum_proto::model::{CONFIG_TABLE, FeatureLevel, Kept, NodeKey, Part, Placement, TableName, TableSnapshot};
+use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, Part, Placement, TableName, TableSnapshot};
 use unum_proto::stored::{Refusal, RefusalCode};
 
 use super::Transition;

@@ -37,7 +37,7 @@ pub const COMMENT: &str = "comment";
 
 /// A nullable Arrow field with its comment.
 pub fn field(name: &str, data_type: DataType, comment: &str) -> Field {
-    Field::new(name, arrow_type(data_type), true).with_metadata([(COMMENT.to_owned(), comment.to_owned())].into())
+    Field::new(name, arrow_type(data_type), true).with_metadata([(COMMENT.to_owned(), comment.to_owned())])
 }
 
 fn arrow_type(data_type: DataType) -> ArrowType {

@@ -10,11 +10,9 @@ use crate::change::CatalogChange;
 
 impl Command {
     /// The maximum number of commands in a [`Command::Batch`]. Part of the data format.
-    #[doc(hidden)]
     pub const BATCHED_MAX: usize = 1024;
 
     /// Whether the command can be part of a [`Command::Batch`]. Part of the data format.
-    #[doc(hidden)]
     pub fn is_batchable(&self) -> bool {
         matches!(
             self,

@@ -10,8 +10,8 @@ use prost::bytes::Bytes;
 use unum_proto::model::{FeatureLevel, Invalid, NodeKey, Push, UserName, limits};
 use unum_proto::stored;
 
-use super::level;
 use super::large::{self, ENTRY_BYTES_MAX, LARGE_BYTES_MAX};
+use super::level;
 use super::{Command, Outcome, StampedPush, batch};
 use crate::Deltas;
 use crate::encoding::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushV2, Placements};
@@ -108,14 +108,12 @@ impl Outcome {
     }
 
     /// Encodes the outcomes of one entry. A single one has the bytes of [`Outcome::encode`].
-    #[doc(hidden)]
     pub fn encode_all(outcomes: &[Self]) -> Vec<u8> {
         let append = |bytes: Vec<u8>, one: &Self| postcard::to_extend(one, bytes).expect("model types always encode");
         outcomes.iter().fold(vec![VERSION], append)
     }
 
     /// Reads what [`Outcome::encode_all`] wrote.
-    #[doc(hidden)]
     pub fn decode_all(bytes: &[u8]) -> Result<Vec<Self>, DecodeError> {
         // `decode` reports an invalid header.
         let Some(mut rest) = bytes.strip_prefix(&[VERSION]) else { return Self::decode(bytes).map(|one| vec![one]) };
@@ -137,7 +135,6 @@ impl Command {
     }
 
     /// The uncompressed size of the command in a batch.
-    #[doc(hidden)]
     pub fn batched_bytes(&self) -> usize {
         self.encode_at(Nesting::Batched).map_or_else(|TooLarge(bytes, _)| bytes, |bytes| bytes.len())
     }
@@ -222,14 +219,12 @@ impl Command {
                 (VERSION_PROTOBUF, Kind::DeltaPushes(stored::DeltaPushes { command, deltas }))
             }
             Self::StepKill { step, .. } => (VERSION_PROTOBUF, Kind::KillStep(step.clone())),
-            Self::StepHistory { step, .. } => (
-                version_of(level::of_history_step(step)),
-                Kind::HistoryStep(stored::HistoryStep { kind: Some(*step) }),
-            ),
-            Self::StepRules { step, .. } => (
-                version_of(level::of_rule_step(step)),
-                Kind::RuleStep(stored::RuleStep { kind: Some(step.clone()) }),
-            ),
+            Self::StepHistory { step, .. } => {
+                (version_of(level::of_history_step(step)), Kind::HistoryStep(stored::HistoryStep { kind: Some(*step) }))
+            }
+            Self::StepRules { step, .. } => {
+                (version_of(level::of_rule_step(step)), Kind::RuleStep(stored::RuleStep { kind: Some(step.clone()) }))
+            }
             Self::IdentifyPublisher { step, .. } => {
                 (version_of(FeatureLevel::V4), Kind::IdentifyPublisher(step.clone()))
             }
@@ -273,8 +268,7 @@ impl Command {
                 }
             }
             (Some(Kind::DetailedReports(stored::DetailedReports { command, details })), None)
-                if Self::level_of(&command) == FeatureLevel::V1
-                    && level::of_reports(&details) <= level =>
+                if Self::level_of(&command) == FeatureLevel::V1 && level::of_reports(&details) <= level =>
             {
                 match Self::decode_at(&command, inner)? {
                     Self::ReportConfig { node, reports, .. } if reports.len() == details.len() => {

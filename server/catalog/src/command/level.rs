@@ -1,11 +1,11 @@
 //! The feature level that introduced each command. It selects the version byte, and `apply` rejects a command of a
 //! higher level than the cluster's.
 
-use unum_proto::model::{FeatureLevel, Invalid, ReportDetails};
+use unum_proto::model::{FeatureLevel, Invalid};
 use unum_proto::stored::change::Kind as ChangeKind;
 use unum_proto::stored::history_step::Kind as HistoryStep;
 use unum_proto::stored::rule_step::Kind as RuleStep;
-use unum_proto::stored::{RuleResults, UnsampledResults};
+use unum_proto::stored::{ReportDetails, RuleResults, UnsampledResults};
 
 use super::Command;
 
@@ -80,7 +80,8 @@ pub(super) fn of_history_step(step: &HistoryStep) -> FeatureLevel {
 /// The feature level that introduced a step.
 pub(super) fn of_rule_step(step: &RuleStep) -> FeatureLevel {
     match step {
-        RuleStep::Results(RuleResults { results, .. }) | RuleStep::UnsampledResults(UnsampledResults { results, .. })
+        RuleStep::Results(RuleResults { results, .. })
+        | RuleStep::UnsampledResults(UnsampledResults { results, .. })
             if results.iter().flat_map(|result| &result.rows).any(|row| row.incident.is_some()) =>
         {
             FeatureLevel::V4

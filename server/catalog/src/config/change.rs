@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::secrets::is_secret_value_in_apply;
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigType, ConfigValue, FeatureLevel, MASK, NodeKey};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigType, ConfigValue, MASK, NodeKey};
 use unum_proto::stored::{RolloutState, TypeValueState};
 
 use super::database::Database;
@@ -56,7 +56,6 @@ pub enum ConfigIntent {
 impl ConfigIntent {
     /// Makes the values count for the types of their nodes too, from feature level 4 on. The mark is an assignment
     /// without nodes, because this postcard type cannot gain a field.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_types(mut self) -> Self {
         if let Self::Set { assignments, .. } = &mut self {
@@ -106,11 +105,11 @@ pub enum ConfigRefusal {
     Refused(String),
 }
 
-pub(super) fn refused<T>(why: String) -> Result<T, ConfigRefusal> {
+pub(crate) fn refused<T>(why: String) -> Result<T, ConfigRefusal> {
     Err(ConfigRefusal::Refused(why))
 }
 
-pub(super) fn too_many_changes<T>() -> Result<T, ConfigRefusal> {
+pub(crate) fn too_many_changes<T>() -> Result<T, ConfigRefusal> {
     refused(format!(
         "the limit of {CHANGES_MAX} changes in progress has been reached; find them in config_changes and cancel some \
          with CANCEL CHANGE"
@@ -173,7 +172,7 @@ impl Transition<'_> {
     }
 
     /// `has_moved` tells that some node's settings changed after the nodes were resolved.
-    pub(super) fn targets_of(
+    pub(crate) fn targets_of(
         &self,
         assignments: Vec<Assignment>,
         if_revision: Option<u64>,
@@ -219,7 +218,7 @@ impl Transition<'_> {
         if targets.is_empty() { Err(ConfigRefusal::Moved) } else { Ok(targets) }
     }
 
-    pub(super) fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {
+    pub(crate) fn new_target(&self, setting: &Setting, row: &ConfigRow<'_>, value: ConfigValue) -> Target {
         // A node that already has the value is done, unless a different value is currently desired.
         let wanted = self.state.desired_value(setting);
         // Compare database settings as text, because each database defines its own units: in Redis, `1g` is not
@@ -265,7 +264,7 @@ impl Transition<'_> {
     }
 
     /// The values that a change's settings had before it, except on the nodes of services.
-    pub(super) fn former_values(&self, of: ChangeId) -> Result<BTreeMap<Setting, Target>, ConfigRefusal> {
+    pub(crate) fn former_values(&self, of: ChangeId) -> Result<BTreeMap<Setting, Target>, ConfigRefusal> {
         let mut targets = BTreeMap::new();
         for (setting, target) in self.state.config.targets.get(&of).into_iter().flatten() {
             let is_unreported = matches!(target.state, TargetState::Cancelled(_)) && target.attempts == 0;
@@ -306,7 +305,7 @@ impl Transition<'_> {
     }
 
     /// Rejects targets with a removed node, an invalid value or another change in progress.
-    pub(super) fn check(&self, targets: &BTreeMap<Setting, Target>) -> Result<(), ConfigRefusal> {
+    pub(crate) fn check(&self, targets: &BTreeMap<Setting, Target>) -> Result<(), ConfigRefusal> {
         for (setting, target) in targets {
             let node = &setting.node;
             if self.state.nodes.get(node).is_none_or(|node| node.status == NodeStatus::Removed) {
@@ -321,7 +320,7 @@ impl Transition<'_> {
     }
 
     /// Holds back the targets of all but the first `canaries` nodes, and returns the initial phase.
-    pub(super) fn choose_canaries(&self, targets: &mut BTreeMap<Setting, Target>, canaries: Option<u32>) -> Phase {
+    pub(crate) fn choose_canaries(&self, targets: &mut BTreeMap<Setting, Target>, canaries: Option<u32>) -> Phase {
         let Some(canaries) = canaries else { return Phase::Running };
         let nodes: BTreeSet<NodeKey> = targets.keys().map(|setting| setting.node.clone()).collect();
         let first: BTreeSet<&NodeKey> = nodes.iter().take(canaries as usize).collect();
@@ -337,7 +336,7 @@ impl Transition<'_> {
     }
 
     /// Makes `value` the node's own, unless the node shares it with its type.
-    pub(super) fn set_desired(&mut self, change: ChangeId, setting: &Setting, value: ConfigValue) {
+    pub(crate) fn set_desired(&mut self, change: ChangeId, setting: &Setting, value: ConfigValue) {
         self.end_reapplication(setting);
         let of_type = self.state.type_value(&setting.type_key(), change);
         let is_shared = of_type.is_some_and(|one| one.value.is_some() && one.state() == TypeValueState::Desired);
@@ -396,7 +395,7 @@ impl Transition<'_> {
     }
 
     /// Cancels a change's open targets.
-    pub(super) fn cancel(&mut self, id: ChangeId, why: &str) -> Result<(), ConfigRefusal> {
+    pub(crate) fn cancel(&mut self, id: ChangeId, why: &str) -> Result<(), ConfigRefusal> {
         let change = self.known(id)?;
         let open = self.targets_in(id, TargetState::is_open);
         if open.is_empty() {
@@ -437,7 +436,7 @@ impl Transition<'_> {
         self.put_config(ConfigRecordKey::Target(id, setting), Some(ConfigRecord::Target(target)));
     }
 
-    pub(super) fn restore_desired(&mut self, id: ChangeId, setting: &Setting, target: &Target) {
+    pub(crate) fn restore_desired(&mut self, id: ChangeId, setting: &Setting, target: &Target) {
         if self.state.config.desired_of(setting).is_some_and(|wanted| wanted.change == id) {
             let before = target.before.clone().map(ConfigRecord::Desired);
             self.put_config(ConfigRecordKey::Desired(setting.clone()), before);

@@ -12,7 +12,6 @@ use crate::apply::Transition;
 
 impl State {
     /// The changes whose current stage has sent a value to a node, in ascending order.
-    #[doc(hidden)]
     pub fn unconfirmed_changes(&self, node: &NodeKey) -> Vec<ChangeId> {
         let desired = self.config.desired.get(node).into_iter().flat_map(|desired| desired.values());
         let mut changes: Vec<_> = desired.filter(|one| self.is_unconfirmed(one)).map(|one| one.change).collect();

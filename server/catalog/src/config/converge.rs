@@ -33,7 +33,7 @@ impl Config {
 
 impl State {
     /// Whether `change` has set the desired value of a setting.
-    pub(super) fn is_desired(&self, change: ChangeId, setting: &Setting) -> bool {
+    pub(crate) fn is_desired(&self, change: ChangeId, setting: &Setting) -> bool {
         self.desired_value(setting).is_some_and(|desired| desired.change == change)
     }
 
@@ -128,7 +128,7 @@ impl Transition<'_> {
         self.state.target(change, setting).filter(|target| is_desired && attempt > target.attempts).cloned()
     }
 
-    pub(super) fn decide(&mut self, change: ChangeId, setting: Setting, target: Target, outcome: ConfigOutcome) {
+    pub(crate) fn decide(&mut self, change: ChangeId, setting: Setting, target: Target, outcome: ConfigOutcome) {
         let state = TargetState::Decided(outcome);
         let target =
             Target { state, reported_at_us: Some(self.at_us), reported_at: Some(self.state.revision), ..target };

@@ -6,7 +6,7 @@
 //! `apply` uses these rules from feature level 2 on. They are part of the data format.
 
 use unum_proto::model::config::parse_boolean;
-use unum_proto::model::{ConfigType, FeatureLevel, NodeKey, TableName, ValueRef};
+use unum_proto::model::{ConfigType, NodeKey, TableName, ValueRef};
 
 use super::rows::{config_row, config_rows};
 use crate::State;

@@ -107,7 +107,7 @@ impl Transition<'_> {
     }
 
     /// Makes a node's settings those of its service, unless a newer publisher has declared others.
-    pub(super) fn declare_settings(&mut self, node: &NodeKey) {
+    pub(crate) fn declare_settings(&mut self, node: &NodeKey) {
         let state = &mut *self.state;
         let known = state.declarations.get(&node.node_type);
         let epoch = state.nodes.get(node).map_or(0, |node| node.epoch);

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue, FeatureLevel};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue};
 use unum_proto::stored::{ReportDetails, TargetDetails};
 
 use super::records::{ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Setting};
@@ -35,7 +35,7 @@ impl State {
 
 impl Transition<'_> {
     /// Replaces the details of a target. Default details have no record.
-    pub(super) fn put_details(&mut self, change: ChangeId, setting: &Setting, details: TargetDetails) {
+    pub(crate) fn put_details(&mut self, change: ChangeId, setting: &Setting, details: TargetDetails) {
         let type_value = self.state.target_details(change, setting).and_then(|before| before.type_value.as_ref());
         if type_value != details.type_value.as_ref() {
             self.affected.types.insert(setting.node.node_type.clone());
@@ -49,13 +49,13 @@ impl Transition<'_> {
     }
 
     /// Changes some of the details of a target.
-    pub(super) fn edit_details(&mut self, change: ChangeId, setting: &Setting, edit: impl FnOnce(&mut TargetDetails)) {
+    pub(crate) fn edit_details(&mut self, change: ChangeId, setting: &Setting, edit: impl FnOnce(&mut TargetDetails)) {
         let mut details = self.state.target_details(change, setting).cloned().unwrap_or_default();
         edit(&mut details);
         self.put_details(change, setting, details);
     }
 
-    pub(super) fn record_details(
+    pub(crate) fn record_details(
         &mut self,
         change: ChangeId,
         setting: &Setting,

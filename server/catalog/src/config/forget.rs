@@ -56,7 +56,7 @@ impl Transition<'_> {
         })
     }
 
-    pub(super) fn forget_own_values(
+    pub(crate) fn forget_own_values(
         &mut self,
         key: &str,
         settings: Vec<Setting>,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use unum_proto::model::{ChangeId, ConfigOutcome, FeatureLevel, NodeKey, REPLICA_TYPE};
+use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, REPLICA_TYPE};
 use unum_proto::stored::Rollout;
 
 use super::records::{Setting, Target, TargetState};
@@ -15,7 +15,6 @@ use crate::{Affected, State};
 impl State {
     /// Holds everything that could reconfigure a node, and returns the changes that would have. Call it before the
     /// state becomes a new cluster's first snapshot, because it has no log entry.
-    #[doc(hidden)]
     pub fn hold_config_changes(&mut self, at_us: i64) -> Vec<ChangeId> {
         let (before, affected) = (self.clone(), &mut Affected::default());
         let mut transition = Transition { state: self, at_us, by: None, affected };
@@ -49,14 +48,12 @@ impl State {
     }
 
     /// Whether a change waits for `RESUME CHANGE` after a restore.
-    #[doc(hidden)]
     pub fn is_change_held(&self, id: ChangeId) -> bool {
         self.active_rollout(id).is_some_and(|rollout| rollout.is_held)
             || self.details_of(id).any(|(setting, details)| details.is_held && self.is_desired(id, setting))
     }
 
     /// Whether a target must be neither sent nor enforced.
-    #[doc(hidden)]
     pub fn is_target_held(&self, id: ChangeId, setting: &Setting) -> bool {
         self.target_details(id, setting).is_some_and(|details| details.is_held)
     }

@@ -2,7 +2,7 @@
 //!
 //! A setting is cluster-wide if `SET CONFIG` has given it the same value on all other replicas.
 
-use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, REPLICA_TYPE};
+use unum_proto::model::{ChangeId, NodeKey, REPLICA_TYPE};
 
 use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Desired, Kind, Phase, Setting, Target, TargetState};
 use super::rows::config_row;

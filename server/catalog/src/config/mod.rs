@@ -28,7 +28,7 @@
 //! This module is independent of SQL. The caller resolves a statement's target nodes, and the command carries the
 //! configuration version at which they were resolved.
 
-mod change;
+pub(crate) mod change;
 mod confirm;
 mod converge;
 mod database;
@@ -40,18 +40,18 @@ mod hold;
 mod inherit;
 mod outcome;
 mod purge;
-mod records;
+pub(crate) mod records;
 mod removal;
 mod restore;
 mod retention;
 mod rollback;
 pub mod rollout;
-mod rows;
+pub(crate) mod rows;
 mod sealed;
 mod start;
 #[cfg(test)]
 mod tests;
-mod type_values;
+pub(crate) mod type_values;
 mod undo;
 mod values;
 
@@ -66,7 +66,6 @@ pub use records::{
 };
 pub(crate) use removal::Removal;
 pub use rows::{ConfigRow, config_row, config_rows};
-#[doc(hidden)]
 pub use rows::{SettingFacts, pending_edits, setting_facts};
 pub use sealed::Sealer;
 pub use type_values::TypeKey;
@@ -275,7 +274,7 @@ pub(super) fn part_of(key: &ConfigRecordKey, record: &ConfigRecord) -> Part {
 
 impl Transition<'_> {
     /// Stores a record, or deletes it if `None`, and updates the state hash.
-    fn put_config(&mut self, key: ConfigRecordKey, record: Option<ConfigRecord>) {
+    pub(crate) fn put_config(&mut self, key: ConfigRecordKey, record: Option<ConfigRecord>) {
         match &key {
             ConfigRecordKey::Target(_, setting) | ConfigRecordKey::Desired(setting) => {
                 self.affected.add_settings_of(&setting.node);

@@ -14,7 +14,7 @@ use crate::apply::Transition;
 
 impl State {
     /// Whether no target of a change may still accept the value that it gave to a setting's type.
-    pub(super) fn is_rejected_by_all(&self, id: ChangeId, rejected: &Setting) -> bool {
+    pub(crate) fn is_rejected_by_all(&self, id: ChangeId, rejected: &Setting) -> bool {
         let Some(targets) = self.config.targets.get(&id) else { return false };
         let keeps_value = |(other, target): (&Setting, &Arc<Target>)| {
             other.node.node_type == rejected.node.node_type

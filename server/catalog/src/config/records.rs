@@ -61,11 +61,6 @@ impl ConfigRecordKey {
     pub(crate) fn is_part_of_change(&self) -> bool {
         matches!(self, Self::Change(_) | Self::Target(..))
     }
-
-    /// Whether a change to this record must wake the nodes that watch their desired configuration.
-    pub fn tells_what_is_wanted(&self) -> bool {
-        matches!(self, Self::Target(..) | Self::Desired(_))
-    }
 }
 
 impl ConfigRecord {
@@ -149,7 +144,7 @@ pub struct Target {
 }
 
 impl Target {
-    pub(super) fn is_applied(&self) -> bool {
+    pub(crate) fn is_applied(&self) -> bool {
         self.state == TargetState::Decided(ConfigOutcome::Applied)
     }
 

@@ -54,7 +54,7 @@ impl State {
 impl Transition<'_> {
     /// Returns the values that a rollback of change `id` must restore. Call this before cancelling the change, because
     /// cancellation makes pending and waiting targets indistinguishable.
-    pub(super) fn values_to_restore(&self, id: ChangeId) -> Vec<(Setting, ConfigValue)> {
+    pub(crate) fn values_to_restore(&self, id: ChangeId) -> Vec<(Setting, ConfigValue)> {
         let targets = self.state.config.targets.get(&id).into_iter().flatten();
         targets
             .filter(|(setting, _)| !self.state.follows_type(&setting.node))
@@ -65,7 +65,7 @@ impl Transition<'_> {
 
     /// Builds the targets that restore `values`. All start as pending, even if they appear to be applied, because
     /// published values can lag behind the nodes.
-    pub(super) fn restoring_targets(&self, values: Vec<(Setting, ConfigValue)>) -> BTreeMap<Setting, Target> {
+    pub(crate) fn restoring_targets(&self, values: Vec<(Setting, ConfigValue)>) -> BTreeMap<Setting, Target> {
         let target = |(setting, value): (Setting, ConfigValue)| {
             let row = config_row(self.state, &setting.node, &setting.key)?;
             let target = Target { state: TargetState::Pending, ..self.new_target(&setting, &row, value) };

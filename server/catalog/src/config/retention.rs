@@ -130,7 +130,7 @@ impl Transition<'_> {
         }
     }
 
-    pub(super) fn delete_target(&mut self, id: ChangeId, setting: Setting) {
+    pub(crate) fn delete_target(&mut self, id: ChangeId, setting: Setting) {
         self.put_details(id, &setting, TargetDetails::default());
         self.put_config(ConfigRecordKey::Target(id, setting), None);
     }

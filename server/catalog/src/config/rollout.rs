@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use unum_common::fault_injection::{Bug, planted};
-use unum_proto::model::{ChangeId, FeatureLevel, MASK};
+use unum_proto::model::{ChangeId, MASK};
 use unum_proto::stored::{Rollout, RolloutAction, RolloutState, RolloutStep, StartRollout};
 
 use super::change::{ConfigIntent, ConfigProposal, ConfigRefusal};
@@ -45,7 +45,6 @@ pub fn is_active(rollout: &Rollout) -> bool {
 }
 
 /// Why a rollout has stopped; empty if it has not. A pause that needs a decision comes before the guard's opinion.
-#[doc(hidden)]
 pub fn reason_of(rollout: &Rollout) -> &str {
     if is_active(rollout) && !rollout.pause_reason.is_empty() { &rollout.pause_reason } else { &rollout.reason }
 }
@@ -211,7 +210,7 @@ impl Transition<'_> {
         Ok(self.propose_config(proposal).map_err(text_of)?.change)
     }
 
-    pub(super) fn end_rollout(&mut self, id: ChangeId, state: RolloutState, rollback: Option<ChangeId>) {
+    pub(crate) fn end_rollout(&mut self, id: ChangeId, state: RolloutState, rollback: Option<ChangeId>) {
         let Some(mut rollout) = self.state.rollout(id).cloned() else { return };
         rollout.set_state(state);
         rollout.stages[rollout.stage as usize].ended_at_us = Some(self.at_us);
@@ -229,7 +228,7 @@ impl Transition<'_> {
     }
 
     /// Stores a new version of a rollout, or deletes it.
-    pub(super) fn put_rollout(&mut self, id: u64, rollout: Option<Rollout>) {
+    pub(crate) fn put_rollout(&mut self, id: u64, rollout: Option<Rollout>) {
         let progress = |rollout: &Rollout| (rollout.stage, is_active(rollout));
         if self.state.rollout(id.into()).map(progress) != rollout.as_ref().map(progress) {
             self.notify_inheritors(id.into());

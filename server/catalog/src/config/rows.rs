@@ -83,7 +83,7 @@ pub fn config_row<'a>(state: &'a State, node: &NodeKey, key: &str) -> Option<Con
 }
 
 /// The default that a node publishes for a setting, unless it is masked.
-pub(super) fn default_of<'a>(state: &'a State, setting: &Setting) -> Option<&'a str> {
+pub(crate) fn default_of<'a>(state: &'a State, setting: &Setting) -> Option<&'a str> {
     pushed_rows::rows(state, &setting.node, CONFIG_TABLE, ["key", "default_value"]).find_map(|row| match row {
         [ValueRef::Text(key), ValueRef::Text(default)] if key == setting.key && default != MASK => Some(default),
         _ => None,

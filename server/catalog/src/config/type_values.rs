@@ -41,13 +41,13 @@ impl TypeValues {
 }
 
 impl Setting {
-    pub(super) fn type_key(&self) -> TypeKey {
+    pub(crate) fn type_key(&self) -> TypeKey {
         (self.node.node_type.clone(), self.key.clone())
     }
 }
 
 impl State {
-    pub(super) fn type_value(&self, key: &TypeKey, change: ChangeId) -> Option<&TypeValue> {
+    pub(crate) fn type_value(&self, key: &TypeKey, change: ChangeId) -> Option<&TypeValue> {
         self.type_values.records.get(&(key.clone(), change)).map(|record| record.value())
     }
 
@@ -90,7 +90,7 @@ impl State {
 }
 
 /// The value that `targets` give to each type and key. A key whose nodes get different values has none.
-pub(super) fn common_values<'a>(
+pub(crate) fn common_values<'a>(
     targets: impl Iterator<Item = (&'a Setting, &'a Target)>,
 ) -> BTreeMap<TypeKey, TypeValue> {
     let mut by_key = BTreeMap::<TypeKey, Vec<&Target>>::new();
@@ -108,13 +108,13 @@ pub(super) fn common_values<'a>(
 }
 
 impl Transition<'_> {
-    pub(super) fn put_type_value(&mut self, key: TypeKey, change: ChangeId, value: Option<TypeValue>) {
+    pub(crate) fn put_type_value(&mut self, key: TypeKey, change: ChangeId, value: Option<TypeValue>) {
         self.affected.types.insert(key.0.clone());
         self.state.type_values.put(&mut self.state.whole, (key, change), value);
     }
 
     /// Makes `value` the newest desired value of a key.
-    pub(super) fn add_type_value(&mut self, key: TypeKey, change: ChangeId, value: TypeValue) {
+    pub(crate) fn add_type_value(&mut self, key: TypeKey, change: ChangeId, value: TypeValue) {
         self.declare_key(&key);
         let previous = self.state.released_for_type(&key).next().map(|(previous, _)| previous.into());
         self.put_type_value(key, change, Some(TypeValue { previous, state: TypeValueState::Desired.into(), ..value }));

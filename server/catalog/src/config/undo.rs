@@ -4,7 +4,7 @@
 //! record, and carries the former value only for a node that has none.
 
 use unum_proto::model::config::IN_MEMORY_LABEL;
-use unum_proto::model::{ChangeId, ConfigOutcome, FeatureLevel, MASK, NodeKey};
+use unum_proto::model::{ChangeId, ConfigOutcome, MASK, NodeKey};
 use unum_proto::stored::{TargetDetails, TypeValueState};
 
 use super::records::{Desired, Kind, Setting, Target, TargetState};
@@ -14,7 +14,8 @@ use crate::State;
 impl State {
     /// Whether the node records, checks and undoes the changes of a setting itself.
     pub(super) fn is_transactional(&self, setting: &Setting) -> bool {
-        self.apply_rules().has_transactional_settings() && setting_facts(self, setting).is_some_and(|facts| facts.is_transactional)
+        self.apply_rules().has_transactional_settings()
+            && setting_facts(self, setting).is_some_and(|facts| facts.is_transactional)
     }
 
     /// Whether a node declares that its settings return to their defaults at each start.
@@ -23,7 +24,7 @@ impl State {
     }
 
     /// Whether the value that a change set is reapplied when it drifts.
-    pub(super) fn is_enforced(&self, change: ChangeId, setting: &Setting) -> bool {
+    pub(crate) fn is_enforced(&self, change: ChangeId, setting: &Setting) -> bool {
         self.config.changes.get(&change).is_some_and(|change| change.enforce)
             || self.target_details(change, setting).is_some_and(|details| details.is_enforced)
             || self
@@ -32,7 +33,6 @@ impl State {
     }
 
     /// Whether a change enforces any of its values. A rollback enforces those that were enforced before.
-    #[doc(hidden)]
     pub fn enforces(&self, change: ChangeId) -> bool {
         self.config.changes.get(&change).is_some_and(|change| change.enforce)
             || self.details_of(change).any(|(_, details)| details.is_enforced)
@@ -40,7 +40,6 @@ impl State {
 
     /// The change whose record a node must restore for a target of `rollback`, and whether the node has reported that
     /// the change had an effect.
-    #[doc(hidden)]
     pub fn undone_by(&self, rollback: ChangeId, setting: &Setting) -> Option<(ChangeId, bool)> {
         let Kind::Rollback { of } = self.config.changes.get(&rollback)?.kind else { return None };
         let was_reported = self.target(of, setting).is_none_or(|target| {
@@ -78,7 +77,7 @@ impl State {
     }
 
     /// The details of a new target that rolls back change `of`.
-    pub(super) fn rollback_details(&self, of: ChangeId, setting: &Setting, target: &Target) -> TargetDetails {
+    pub(crate) fn rollback_details(&self, of: ChangeId, setting: &Setting, target: &Target) -> TargetDetails {
         let is_restored = |before: &Desired| match before.value.plain().zip(target.value.plain()) {
             Some((a, b)) => config_row(self, &setting.node, &setting.key).is_some_and(|row| row.data_type.same(a, b)),
             None => before.value == target.value,

@@ -90,7 +90,7 @@ impl State {
         values
     }
 
-    pub(super) fn offered(&self, setting: &Setting) -> Option<Desired> {
+    pub(crate) fn offered(&self, setting: &Setting) -> Option<Desired> {
         self.rollback_request(setting).or_else(|| self.unrejected(setting).next())
     }
 
@@ -143,7 +143,7 @@ impl State {
     }
 
     /// Whether a change is meant for all its nodes by now: it is past its canaries or stages, and was not cancelled.
-    pub(super) fn is_released(&self, id: ChangeId) -> bool {
+    pub(crate) fn is_released(&self, id: ChangeId) -> bool {
         match self.rollout(id) {
             Some(rollout) => rollout.state() == RolloutState::Completed,
             None => self.config.changes.get(&id).is_some_and(|change| change.phase == Phase::Running),
@@ -168,7 +168,7 @@ impl State {
         }
     }
 
-    pub(super) fn is_in_started_stage(&self, change: ChangeId, node: &NodeKey) -> bool {
+    pub(crate) fn is_in_started_stage(&self, change: ChangeId, node: &NodeKey) -> bool {
         let name = node.to_string();
         let mut stages = self.active_rollout(change).into_iter().flat_map(|rollout| &rollout.stages);
         stages.any(|stage| stage.started_at_us.is_some() && stage.nodes.contains(&name))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use unum_proto::model::{CONFIG_TABLE, FeatureLevel, TableName};
+use unum_proto::model::{CONFIG_TABLE, TableName};
 use unum_proto::schemas::processlist;
 use unum_proto::stored::history_change::Kind as Change;
 use unum_proto::stored::history_step::Kind as Step;

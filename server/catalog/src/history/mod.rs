@@ -15,8 +15,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use unum_proto::model::{FeatureLevel, TableName};
-use unum_proto::stored::history_step::Kind as Step;
+use unum_proto::model::TableName;
 pub use unum_proto::stored::{Baseline, HistoryPolicy as Policy, Sample};
 
 pub use self::apply::{BASELINES_MAX, LOST_PER_COMMAND_MAX, SAMPLES_MAX};

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::{NodeEpoch, Prune};
 
 use super::node_epoch;

@@ -7,7 +7,7 @@
 mod expiry;
 mod fences;
 
-use unum_proto::model::{FeatureLevel, NodeKey};
+use unum_proto::model::NodeKey;
 use unum_proto::stored::{NodeEpoch, Prune};
 
 pub use self::expiry::Retention;

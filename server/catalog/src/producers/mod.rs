@@ -10,7 +10,7 @@
 mod ended;
 mod sampled;
 
-use unum_proto::model::{DECLARATIONS_TABLE, FeatureLevel, NodeKey, TableDeclaration, TableName};
+use unum_proto::model::{DECLARATIONS_TABLE, NodeKey, TableDeclaration, TableName};
 use unum_proto::stored::{Producer, TableKeys};
 
 pub(crate) use self::ended::Ended;

@@ -3,7 +3,7 @@
 //! Every replica checks at apply time, because a grant may be revoked between an earlier check and the commit. The
 //! proposer runs the same check on a draft state, so the rules are defined in one place.
 
-use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, NodeName, UserName};
+use unum_proto::model::{ChangeId, NodeKey, NodeName, UserName};
 use unum_proto::stored::change::Kind;
 
 use super::account::BUILT_IN;
@@ -96,8 +96,10 @@ impl State {
                     return Ok(());
                 }
                 nodes().try_for_each(|node| configure_type(rights, &node.node_type))?;
-                let mut services =
-                    assignments.iter().filter_map(Assignment::service_key).filter(|_| self.apply_rules().keeps_service_values());
+                let mut services = assignments
+                    .iter()
+                    .filter_map(Assignment::service_key)
+                    .filter(|_| self.apply_rules().keeps_service_values());
                 services.try_for_each(|(node_type, _)| configure_type(rights, &node_type))
             }
             ConfigIntent::Rollback { of } => self.permit_change(rights, *of),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{FeatureLevel, UserName, Who};
+use unum_proto::model::{UserName, Who};
 
 use super::privilege::Privilege;
 use super::rights::{Denied, Rights};

@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use unum_proto::model::{
-    CLUSTER_PREFIX, CONFIG_TABLE, FeatureLevel, HostName, NodeKey, Principal, ROOT, UserName, Who,
-};
+use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, HostName, NodeKey, Principal, ROOT, UserName, Who};
 
-use crate::replay::ApplyRules;
 use super::account::{Account, BUILT_IN, Kind};
 use super::privilege::{Privilege, Scope, Tables};
 use crate::State;
 use crate::collectors::{self, Collectors};
+use crate::replay::ApplyRules;
 
 /// The name of the audit log table.
 pub const AUDIT_TABLE: &str = "audit_log";

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use unum_proto::model::{ALL_TABLES_LABEL, TableName, TableRefusal};
 use unum_proto::stored_text::{self, NOT_UPDATED};
-use unum_proto::model::{ALL_TABLES_LABEL, FeatureLevel, TableName, TableRefusal};
 
 use crate::{Node, State};
 
@@ -47,7 +47,6 @@ impl State {
     }
 
     /// Like [`State::refusals_of`], without the marks of tables that have a more specific entry.
-    #[doc(hidden)]
     pub fn problems_of(&self, node: &Node) -> Vec<TableRefusal> {
         let (mut marks, mut problems): (Vec<_>, Vec<_>) = self.refusals_of(node).into_iter().partition(is_mark);
         marks.retain(|mark| problems.iter().all(|problem| problem.table != mark.table));
@@ -58,6 +57,7 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use unum_proto::model::FeatureLevel;
     use unum_proto::model::{DataType, NodeDescription, NodeKey, Part, Push, PushOutcome, TableSchema, TableSnapshot};
 
     use super::*;

@@ -9,7 +9,7 @@ pub(crate) mod wording;
 use std::sync::Arc;
 
 use unum_common::fault_injection::{Bug, planted};
-use unum_proto::model::{FeatureLevel, NodeKey, Push, TableName, TableRefusal};
+use unum_proto::model::{NodeKey, Push, TableName, TableRefusal};
 use unum_proto::stored::{Refusal, RefusalCode, Refusals};
 
 pub(crate) use self::marks::is_mark;
@@ -82,6 +82,7 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use unum_proto::model::FeatureLevel;
     use unum_proto::model::{DataType, NodeDescription, Part, PushOutcome, TableSchema, TableSnapshot};
 
     use super::*;

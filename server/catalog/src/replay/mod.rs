@@ -16,7 +16,7 @@ pub(crate) mod refusals;
 use unum_proto::model::FeatureLevel;
 
 pub use self::builtin_rules::level_of_builtin_rule;
-pub(crate) use self::crate::replay::HeldTypeValues;
+pub(crate) use self::config::HeldTypeValues;
 use crate::apply::Transition;
 use crate::{Command, State};
 

@@ -7,15 +7,27 @@ use crate::refusal::wording;
 /// Like [`wording::template`]. Codes that level 1 cannot produce have no text of their own here.
 pub(crate) fn template(code: RefusalCode) -> &'static str {
     match code {
-        RefusalCode::TooManyTables => "table {table} of node {node} would be one too many; the limit is {a} tables that nodes have rows in: DROP TABLE those that nobody needs",
-        RefusalCode::TooManyNodeTables => "table {table} of node {node} would be one too many; the limit is {a} tables a node",
+        RefusalCode::TooManyTables => {
+            "table {table} of node {node} would be one too many; the limit is {a} tables that nodes have rows in: DROP TABLE those that nobody needs"
+        }
+        RefusalCode::TooManyNodeTables => {
+            "table {table} of node {node} would be one too many; the limit is {a} tables a node"
+        }
         RefusalCode::TooManyColumns => "table {table} has {a} columns; the limit is {b}",
-        RefusalCode::StatusColumn => "the column status of table {table} is new, and cluster_{table} says by that name whether the node of each row is up: call it status_",
+        RefusalCode::StatusColumn => {
+            "the column status of table {table} is new, and cluster_{table} says by that name whether the node of each row is up: call it status_"
+        }
         RefusalCode::ConfigNotWhole => "table {table} is what SET CONFIG goes by: it comes whole, in one push",
-        RefusalCode::PartOutOfOrder => "part {a} of table {table} of node {node} came, and part {b} is next: push it again from part 1",
-        RefusalCode::TooManyUploads => "table {table} of node {node} would be one too many that is unfinished; the limit is {a}",
+        RefusalCode::PartOutOfOrder => {
+            "part {a} of table {table} of node {node} came, and part {b} is next: push it again from part 1"
+        }
+        RefusalCode::TooManyUploads => {
+            "table {table} of node {node} would be one too many that is unfinished; the limit is {a}"
+        }
         RefusalCode::TableTooLarge => "table {table} of node {node} is too large; the limit is {a} rows and {b} bytes",
         RefusalCode::UploadAbandoned => "{a} parts of it came and the rest did not: push it again",
-        RefusalCode::Unspecified | RefusalCode::CollectorConflict | RefusalCode::TableReserved => wording::template(code),
+        RefusalCode::Unspecified | RefusalCode::CollectorConflict | RefusalCode::TableReserved => {
+            wording::template(code)
+        }
     }
 }

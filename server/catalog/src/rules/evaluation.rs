@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{
     BuiltinAdditions, Finding, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus, Sample, UnsampledResults,
@@ -185,7 +184,9 @@ impl Transition<'_> {
     fn put_observed(&mut self, id: u64, before: &Finding, mut finding: Finding) {
         let had_fired = before.fired_at_us.is_some();
         let is_revised = incidents::revise(&mut finding, had_fired);
-        if is_revised || (self.state.apply_rules().numbers_first_firings() && !had_fired && finding.fired_at_us.is_some()) {
+        if is_revised
+            || (self.state.apply_rules().numbers_first_firings() && !had_fired && finding.fired_at_us.is_some())
+        {
             finding.firing = self.count(|counters| counters.last_firing += 1).last_firing;
         }
         self.put_finding(id, Some(finding));

@@ -22,9 +22,7 @@ mod tests;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use unum_proto::model::FeatureLevel;
-use unum_proto::stored::rule_step::Kind as Step;
-use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters, RuleResults, RuleRow, Severity, UnsampledResults};
+use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters, RuleRow, Severity};
 
 pub use self::incidents::{Explanations, INCIDENT_RULE, incident_details};
 pub use self::record::{RuleKey, RuleRecord};

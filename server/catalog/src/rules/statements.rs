@@ -1,7 +1,7 @@
 //! Statements that change rules or acknowledge findings.
 
 use prost::Message;
-use unum_proto::model::{CONFIG_TABLE, FeatureLevel};
+use unum_proto::model::CONFIG_TABLE;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, DropRule, EnableRule, Finding, Rule, RuleChange, RuleDefinition, RuleStatus};
 

@@ -18,12 +18,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use unum_proto::model::{DataType, FeatureLevel, PackedRows, PatchError, PatchTarget, Row, TableDelta};
 use xxhash_rust::xxh3::Xxh3Default;
 
-use crate::replay::ApplyRules;
 use self::columns::{Columns, Positioned};
 use self::row::Location;
 pub use self::row::StoredRow;
 pub(crate) use self::row::first_string;
 use crate::columnar;
+use crate::replay::ApplyRules;
 
 /// The memory overhead charged per row.
 pub const ROW_BYTES: u64 = 24;

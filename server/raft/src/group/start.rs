@@ -112,6 +112,8 @@ pub struct Resources {
 }
 
 impl Resources {
+    const TEST_MEMORY_BYTES: u64 = 4 * 1024 * 1024 * 1024;
+
     /// Starts the replica from what its store holds.
     // An `async fn` is compiled in each crate that polls it. The box keeps openraft's core in this one.
     pub fn start(
@@ -123,20 +125,13 @@ impl Resources {
         let starting = Group::start_here(options, identity, store, Handle::current(), self.memory_limit_bytes);
         Box::pin(run_on(self.runtime, Box::pin(starting)))
     }
-
-    /// The memory limit for callers that specify none.
-    pub(crate) fn physical_memory_bytes() -> u64 {
-        const UNKNOWN: u64 = 4 * 1024 * 1024 * 1024;
-        let Ok(mut system) = sysinfo::System::new() else { return UNKNOWN };
-        system.refresh_memory();
-        if system.total_memory() > 0 { system.total_memory() } else { UNKNOWN }
-    }
 }
 
 impl Group {
-    /// Starts the replica from what its store holds, on the current runtime.
+    /// For tests: starts the replica from what its store holds, on the current runtime.
     pub async fn start(options: &Options, identity: Identity, store: Store) -> Result<(Self, Tasks), StartError> {
-        Self::start_on(Handle::current(), options.clone(), identity, store).await
+        let resources = Resources { runtime: Handle::current(), memory_limit_bytes: Resources::TEST_MEMORY_BYTES };
+        resources.start(options.clone(), identity, store).await
     }
 
     /// openraft spawns its tasks on the runtime that polls this future.
@@ -320,7 +315,8 @@ mod tests {
         let identity = Identity { cluster_id, replica: 1.into(), store_id };
         let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
         let thread = DedicatedRuntime::start("test").unwrap();
-        let (group, _tasks) = Group::start_on(thread.handle(), options, identity, store).await.unwrap();
+        let resources = Resources { runtime: thread.handle(), memory_limit_bytes: Resources::TEST_MEMORY_BYTES };
+        let (group, _tasks) = resources.start(options, identity, store).await.unwrap();
 
         let (committed, has_committed) = std::sync::mpsc::channel();
         thread.handle().spawn(async move {

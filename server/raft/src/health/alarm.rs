@@ -152,7 +152,7 @@ impl AlarmKind {
                 | Self::RuleFailing
                 | Self::RuleTruncated
                 | Self::RuleStalled
-| Self::GuardLate
+                | Self::GuardLate
         )
     }
 }

@@ -201,7 +201,6 @@ impl Group {
     }
 
     /// The reachable, caught-up voters without an alarm that keeps them from leading, longest log first.
-    #[doc(hidden)]
     pub fn healthy_followers(&self) -> Vec<ReplicaId> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let is_heard = |id: &ReplicaId| {

@@ -95,8 +95,7 @@ impl Group {
         let probe = |addr| self.peer_client.process_at(addr, store, None, PROBE_TIMEOUT);
         let Some(at_old) = probe(&old).await else { return Ok(()) };
         match probe(&new).await {
-            // Version 0.1.0 reports 0 for every process.
-            Some(at_new) if at_new == at_old && at_new != 0 => return Ok(()),
+            Some(at_new) if at_new == at_old => return Ok(()),
             Some(_) => self.peers.saw_duplicate(id),
             None => {}
         }

@@ -372,8 +372,10 @@ mod tests {
         let sent = Content::of(&state, dir.path()).unwrap();
         let mut file = Content::create(dir.path()).unwrap();
         file.write_all(&sent.read_at(0, usize::MAX).unwrap()).unwrap();
-        assert!(Content::received(file.try_clone().unwrap(), 7).unwrap_err().to_string().contains("expected 7"));
-        let received = Content::received(file, state.revision).unwrap();
+        assert!(
+            Content::from_peer(file.try_clone().unwrap(), 7, 1 << 30).unwrap_err().to_string().contains("expected 7")
+        );
+        let received = Content::from_peer(file, state.revision, 1 << 30).unwrap();
         assert_eq!((received.state().unwrap().hash(), received.state().unwrap().hash()), (state.hash(), state.hash()));
         assert_eq!(received.read_at(3, 9).unwrap(), sent.read_at(3, 9).unwrap());
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "the files have no names");

@@ -40,7 +40,6 @@ pub struct HistoryFile {
 }
 
 /// A replica's file with one table's counter increases between two samples.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TotalsFile {
     /// Identifies the file until the replica restarts.
@@ -66,7 +65,6 @@ impl PeerClient {
     }
 
     /// Lists a member's files with totals of expired samples.
-    #[doc(hidden)]
     pub async fn list_totals(&self, to: Destination<'_>) -> Result<Vec<TotalsFile>, PeerError> {
         let (cluster_id, from) = (self.cluster_id.get(), self.me.into());
         let request = wire::ListTotalsRequest { cluster_id, from, to: to.replica.into() };
@@ -76,7 +74,6 @@ impl PeerClient {
     }
 
     /// Reads the next part of such a file. It is empty at the end.
-    #[doc(hidden)]
     pub async fn read_totals(&self, to: Destination<'_>, file: &TotalsFile, offset: u64) -> Result<Vec<u8>, PeerError> {
         let (cluster_id, from, file) = (self.cluster_id.get(), self.me.into(), Some(file.clone().into()));
         let request = wire::ReadTotalsRequest { cluster_id, from, to: to.replica.into(), file, offset };
@@ -96,8 +93,7 @@ impl PeerClient {
         })
     }
 
-    /// Whether a member's disk has no space for another block. Releases before feature level 3 report `false`.
-    #[doc(hidden)]
+    /// Whether a member's disk has no space for another block.
     pub async fn is_low_on_history_space(&self, to: Destination<'_>) -> Result<bool, PeerError> {
         let (cluster_id, from) = (self.cluster_id.get(), self.me.into());
         let request = wire::ListHistoryRequest { cluster_id, from, to: to.replica.into(), blocks: Vec::new() };

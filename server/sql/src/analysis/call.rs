@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use tokio::sync::OnceCell;
 use unum_catalog::columnar;
-use unum_proto::model::{Diagnostic, DiagnosticCode, FeatureLevel, Row, ValueRef};
+use unum_proto::model::{Diagnostic, DiagnosticCode, Row, ValueRef};
 
 use super::{Analysis, Analyzer, Caller, Subject};
 use crate::history::samples::{self, Point};

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use unum_catalog::State;
 use unum_catalog::rules::{INCIDENT_RULE, Rules, is_visible};
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::{Finding, IncidentDetails, Severity};
 
 use crate::QueryMemory;

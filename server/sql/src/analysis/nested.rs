@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use futures::future::BoxFuture;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use unum_proto::model::Diagnostic;
 use unum_proto::schemas::current::{MEMORY_CONSUMERS, SOURCE_PROBLEMS, TABLE_DEFINITIONS};
 

@@ -54,7 +54,6 @@ impl QueryMemory {
     }
 
     /// Like [`Self::sharing`], within one user's share.
-    #[doc(hidden)]
     pub fn of_user(bytes_max: usize, ended: CancellationToken, shared: Arc<SharedMemory>, user: String) -> Arc<Self> {
         Self::with_account(bytes_max, Account::new(shared, Some(user), ended))
     }

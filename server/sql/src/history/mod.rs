@@ -30,8 +30,4 @@ mod types;
 mod versions;
 mod visible_columns;
 
-use unum_catalog::State;
-use unum_proto::model::FeatureLevel;
-
 pub(crate) use self::table::HistoryTable;
-use crate::Error;

@@ -58,7 +58,6 @@ impl AggregateUDFImpl for Watched {
         signature() -> &Signature;
         return_type(types: &[DataType]) -> Result<DataType>;
         return_field(fields: &[FieldRef]) -> Result<FieldRef>;
-        is_nullable() -> bool;
         state_fields(args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>>;
         groups_accumulator_supported(args: AccumulatorArgs<'_>) -> bool;
         // A `GroupsAccumulator` needs no wrapper, because its memory is already reserved.

@@ -320,7 +320,7 @@ fn group_concat(mut function: Function) -> Expr {
             FunctionArgumentClause::Separator(value) => separator = Expr::Value(value),
             FunctionArgumentClause::OrderBy(orders) => {
                 for order in orders {
-                    let descending = order.options.asc == Some(false);
+                    let descending = order.options.sort == Some(sqlparser::ast::OrderBySort::Desc);
                     options.push(if descending { list_aggregates::DESCENDING } else { list_aggregates::ASCENDING });
                     keys.push(position(&order.expr).and_then(|at| parts.get(at - 1).cloned()).unwrap_or(order.expr));
                 }

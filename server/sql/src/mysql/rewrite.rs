@@ -192,14 +192,14 @@ fn negated(expr: Expr, negated: bool) -> Expr {
     if negated { operator(Operator::Not, vec![expr]) } else { expr }
 }
 
-/// The escape character of a pattern, as a string that is empty if there is none.
-fn escape(clause: Option<ValueWithSpan>, context: &Context<'_>) -> Result<Expr, Error> {
-    match clause.map(|escape| escape.value) {
-        None => Ok(text(context.escape())),
-        Some(Value::SingleQuotedString(escape) | Value::DoubleQuotedString(escape)) if escape.chars().count() <= 1 => {
-            Ok(text(&escape))
-        }
-        Some(other) => Err(Error::Invalid(format!("ESCAPE must be a single character, not {other}"))),
+fn escape(clause: Option<Box<Expr>>, context: &Context<'_>) -> Result<Expr, Error> {
+    let Some(clause) = clause else { return Ok(text(context.escape())) };
+    match *clause {
+        Expr::Value(ValueWithSpan {
+            value: Value::SingleQuotedString(escape) | Value::DoubleQuotedString(escape),
+            ..
+        }) if escape.chars().count() <= 1 => Ok(text(&escape)),
+        other => Err(Error::Invalid(format!("ESCAPE must be a single character, not {other}"))),
     }
 }
 

@@ -51,7 +51,6 @@ impl Running {
     pub fn on(&self, start: Start) -> Self {
         Self { start: Some(start), ..self.clone() }
     }
-
 }
 
 impl std::fmt::Debug for Running {

@@ -72,7 +72,8 @@ pub(super) fn named(schema: &Schema, column_names: &ColumnNames, local_times: &[
         let name = name.or_else(|| field.name().split(RENAMED).next()).unwrap_or_default();
         let is_local = local_times.get(position) == Some(&true) && field.data_type().is_temporal();
         let metadata = is_local.then(|| (local_times::LOCAL_TIME.to_owned(), String::new()));
-        Field::new(name, field.data_type().clone(), field.is_nullable()).with_metadata(metadata.into_iter().collect())
+        Field::new(name, field.data_type().clone(), field.is_nullable())
+            .with_metadata(metadata.into_iter().collect::<std::collections::HashMap<_, _>>())
     };
     Arc::new(Schema::new(schema.fields().iter().enumerate().map(field).collect::<Vec<_>>()))
 }

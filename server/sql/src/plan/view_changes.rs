@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Schema;
 use futures::future::BoxFuture;
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::{self, CreateView, DropViews};
 
 use super::views::{self, Expansion};

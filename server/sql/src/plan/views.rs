@@ -151,9 +151,7 @@ impl Expansion {
         session.config_mut().options_mut().catalog.default_schema.clone_from(schema);
         let resolved = self.resolve_history(view, &session, &select).await.map_err(|error| match error {
             // An error such as a missing sample is not the definition's fault, so do not suggest repairing the view.
-            Error::Invalid(why) => {
-                Error::Wrong(ErrorKind::InvalidView, format!("cannot read view {name}: {why}"))
-            }
+            Error::Invalid(why) => Error::Wrong(ErrorKind::InvalidView, format!("cannot read view {name}: {why}")),
             other => other,
         })?;
         let (view, session, select) = resolved.as_ref().map_or((view, &session, &select), |resolved| resolved.parts());
@@ -194,7 +192,7 @@ pub(super) fn with_spelling(physical: &Schema, logical: Option<&DFSchema>) -> Sc
         let logical = logical.and_then(|logical| logical.fields().get(position));
         let shown = logical.and_then(|logical| logical.metadata().get(SHOWN_AS));
         match shown.filter(|shown| shown.to_lowercase() == *field.name()) {
-            Some(shown) => Field::clone(field).with_metadata([(SHOWN_AS.to_owned(), shown.clone())].into()),
+            Some(shown) => Field::clone(field).with_metadata([(SHOWN_AS.to_owned(), shown.clone())]),
             None => Field::clone(field),
         }
     };

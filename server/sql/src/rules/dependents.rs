@@ -53,7 +53,6 @@ impl fmt::Display for RemovedInput<'_> {
 
 impl Engine {
     /// One warning for each input that custom rules read, directly or through views. `view` is from after the removal.
-    #[doc(hidden)]
     pub fn dependent_rule_warnings(
         &self,
         removed: &[RemovedInput<'_>],

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use unum_catalog::rules::{ROWS_MAX, Rules, TEXT_BYTES_MAX, identity};
-use unum_proto::model::{FeatureLevel, Principal, Who};
+use unum_proto::model::{Principal, Who};
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus};
 
@@ -89,9 +89,7 @@ impl Engine {
                 let why = &missing[0].why;
                 warnings.push(format!("the rule's columns were not checked, and it has no data yet: {why}"));
             }
-            if view.state.history().policy().is_paused
-                && inputs.reads_history()
-            {
+            if view.state.history().policy().is_paused && inputs.reads_history() {
                 warnings.push("this rule needs history samples, which are off; run ALTER HISTORY ON".to_owned());
             }
             definition.reads = inputs.reads.iter().cloned().collect();

@@ -15,10 +15,8 @@ mod inputs;
 mod last_results;
 mod lost_columns;
 
-use unum_proto::model::FeatureLevel;
 use unum_proto::stored::RuleDefinition;
 
-#[doc(hidden)]
 pub use self::dependents::RemovedInput;
 pub use self::evaluation::{MEMORY_BYTES_MAX, failed, lacks_sample, owner};
 pub(crate) use self::inputs::Inputs;

@@ -8,7 +8,7 @@ use unum_proto::stored::change::Kind;
 use unum_proto::stored::{ReserveTable, SetTableKeys, TableKeys};
 
 use super::drop_table::pushed_table;
-use super::{Command, ViewChange, change_key};
+use super::{Command, change_key};
 use crate::Error;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::last_part;

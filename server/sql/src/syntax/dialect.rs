@@ -275,14 +275,14 @@ fn cast(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
         return Err(ParserError::ParserError("CAST to an ARRAY is not supported; remove ARRAY".to_owned()));
     }
     parser.expect_token(&Token::RParen)?;
-    Ok(Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None })
+    Ok(Expr::Cast { kind: CastKind::Cast, expr, data_type, format: None })
 }
 
 /// Parses the unary operator `BINARY a`, which binds tighter than any binary operator.
 fn binary(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.next_token();
     let expr = Box::new(parser.parse_subexpr(MYSQL.prec_value(Precedence::DoubleColon))?);
-    Ok(Expr::Cast { kind: CastKind::Cast, expr, data_type: DataType::Binary(None), array: false, format: None })
+    Ok(Expr::Cast { kind: CastKind::Cast, expr, data_type: DataType::Binary(None), format: None })
 }
 
 /// Parses `a [NOT] REGEXP b`. sqlparser would consume a following NULL as part of the operator.

@@ -8,6 +8,7 @@ use std::ops::ControlFlow;
 use sqlparser::ast::{
     self, Expr, ObjectName, Query, Select, Statement, TableFactor, ValueWithSpan, Visitor, VisitorMut,
 };
+use sqlparser::ast::{GroupByExpr, Ident, OrderBy, OrderByExpr};
 
 /// A tree that a [`Visitor`] can inspect.
 pub(crate) trait Visit {
@@ -59,6 +60,10 @@ macro_rules! forward {
             &$($mutable)? ObjectName: pre_visit_relation, post_visit_relation;
             &$($mutable)? Expr: pre_visit_expr, post_visit_expr;
             &$($mutable)? ValueWithSpan: pre_visit_value, post_visit_value;
+            &$($mutable)? Ident: pre_visit_ident, post_visit_ident;
+            &$($mutable)? OrderBy: pre_visit_order_by, post_visit_order_by;
+            &$($mutable)? OrderByExpr: pre_visit_order_by_expr, post_visit_order_by_expr;
+            &$($mutable)? GroupByExpr: pre_visit_group_by, post_visit_group_by;
         }
     };
     (@each $visitor:ident, $erased:ident, $($node:ty: $($method:ident),+;)+) => {

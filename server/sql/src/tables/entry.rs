@@ -11,8 +11,7 @@ type ProjectedRows = for<'a> fn(&'a ReadContext, &'a [usize]) -> RowIter<'a>;
 
 type StatefulRows = for<'a> fn(&'a ReadContext, &[(usize, String)], &mut Reservation) -> Result<RowIter<'a>, Refused>;
 
-/// A system table and its scan method. The method cannot be added as a field of [`SystemTable`], because that type is
-/// part of a released API.
+/// A system table and its scan method.
 pub(super) struct Entry {
     pub(super) table: &'static SystemTable,
     pub(super) scan: Scan,

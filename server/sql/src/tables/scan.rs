@@ -121,11 +121,11 @@ impl TableProvider for ViewTable {
     async fn scan(
         &self,
         session: &dyn Session,
-        projection: Option<&Vec<usize>>,
+        projection: Option<&[usize]>,
         filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let mut read = projection.cloned().unwrap_or_else(|| (0..self.columns.fields().len()).collect());
+        let mut read = projection.map_or_else(|| (0..self.columns.fields().len()).collect(), <[usize]>::to_vec);
         let projected = read.len();
         let condition = conjunction(filters.iter().cloned());
         let judged = condition.iter().flat_map(Expr::column_refs).map(|column| self.columns.index_of(&column.name));

@@ -11,7 +11,6 @@ use tokio_util::sync::CancellationToken;
 use unum_proto::wire::{Collector, CollectorSet};
 use unum_sdk::DiagnosticCode;
 
-use crate::source::Account;
 use self::schedule::{Run, Schedule};
 use super::feed::Feeder;
 use super::poll::Numbered;
@@ -20,6 +19,7 @@ use super::update::{FeedUpdate, Outage};
 use crate::engines::Engine;
 use crate::readers::collector::{Answer, Failure};
 use crate::readers::context::Context;
+use crate::source::Account;
 use crate::source::{SourceSpec, now_us};
 
 /// The pause before a result is pushed again.

@@ -28,7 +28,8 @@ pub(super) struct Database {
 
 impl Database {
     pub(super) fn new(source: &Numbered, file: Option<Arc<Mutex<DatabaseFile>>>, state_dir: Option<&Path>) -> Self {
-        let (identity, masked) = (format!("{} {}", source.name, source.spec.address()), source.spec.mask_settings.clone());
+        let (identity, masked) =
+            (format!("{} {}", source.name, source.spec.address()), source.spec.mask_settings.clone());
         let persists_settings = source.engine.database().is_some_and(|own| own.conventions().persists_settings);
         Self {
             source: Arc::clone(&source.source),

@@ -54,8 +54,6 @@ struct Setter {
     databases: BTreeMap<usize, Arc<Database>>,
     /// The keys whose new values will not survive a restart, each with the cause if known, by source index.
     lost: Mutex<BTreeMap<usize, BTreeMap<String, Option<String>>>>,
-    /// For each key, the last applied request whose value the source normalized, and the resulting canonical spelling.
-    respelled: Mutex<BTreeMap<String, (ConfigRequest, String)>>,
 }
 
 /// The node's settings by key, each with the number of its source.
@@ -81,7 +79,7 @@ pub(super) fn start(node: &mut Node, of: Settings, common: &Common) -> Result<()
         }
         files.extend(file.map(|file| (source.number, file)));
     }
-    let setter = Arc::new(Setter { of, files, databases, lost: Mutex::default(), respelled: Mutex::default() });
+    let setter = Arc::new(Setter { of, files, databases, lost: Mutex::default() });
     if !setter.databases.is_empty() {
         node.transact_with(Handler(setter));
         return Ok(());
@@ -167,27 +165,16 @@ impl Setter {
                 }
             }
         }
-        let mut respelled = self.respelled.lock().await;
-        let entry = |request: &ConfigRequest| known.get(&request.key).map(|(_, entry)| entry);
         let has_secret = |request: &ConfigRequest| has_secret(request, &known);
         let requests = || updates.iter().map(|update| &update.request);
         let secrets = requests().filter(|request| has_secret(request)).map(|request| request.value.as_str());
         let secrets: Vec<&str> = secrets.collect();
-        let report = |ConfigUpdate { request, undoes, confirm_within, .. }: &ConfigUpdate| {
+        let report = |ConfigUpdate { request, .. }: &ConfigUpdate| {
             let nothing = || ConfigOutcome::Failed("no outcome was reported for this key".into()).into();
             let Updated { settled, mut details, .. } = results.remove(&request.key).unwrap_or_else(nothing);
             details
                 .canonical
                 .take_if(|canonical| has_secret(request) || is_secret_value(canonical) || *canonical == request.value);
-            if let (ConfigOutcome::Applied, Some(canonical), Some(entry)) =
-                (&settled.outcome, &details.canonical, entry(request))
-                && !entry.data_type.same(canonical, &request.value)
-                // These imply a cluster that stores the spelling, and that has other reasons to send a value again.
-                && undoes.is_none()
-                && confirm_within.is_none()
-            {
-                respelled.insert(request.key.clone(), (request.clone(), canonical.clone()));
-            }
             details.warning = details.warning.map(|warning| redacted(&warning, secrets.iter().copied()));
             (settled.outcome.map_why(|why| redacted(&why, secrets.iter().copied())), details)
         };
@@ -201,7 +188,7 @@ impl Setter {
         request: &ConfigRequest,
         known: Option<&(usize, ConfigEntry)>,
     ) -> Result<usize, ConfigOutcome> {
-        let ConfigRequest { change, key, value, .. } = request;
+        let ConfigRequest { key, value, .. } = request;
         if let Some(refusal) = self.of.keys.refusal(key) {
             return Err(refusal);
         }
@@ -210,17 +197,6 @@ impl Setter {
                 "no source of the node has the setting {key}; see SHOW CONFIG"
             )));
         };
-        // Reject a repeat of a request whose value the source normalized. A cluster that had stored the canonical
-        // spelling would have sent that spelling, so this cluster did not store it and would repeat the request
-        // forever.
-        if let Some((earlier, canonical)) = self.respelled.lock().await.remove(key)
-            && (earlier.change, &earlier.value) == (*change, value)
-        {
-            return Err(ConfigOutcome::Rejected(format!(
-                "the value was applied, but the server shows it as {canonical}, so this cluster cannot enforce it; use \
-                 that spelling, or finalize the upgrade to feature level 2"
-            )));
-        }
         // Leave the validation of values to the database server.
         let is_database =
             self.of.sources.iter().any(|source| source.number == *number && source.engine.database().is_some());

@@ -54,13 +54,7 @@ fn trial(cause: &Cause, engine: &str, class: Class, lines: &[&str], status: Stat
     let is_steady = lines.contains(&"The symptom is steady.");
     let symptom =
         Symptom { digest: Some("d".into()), cost_s: Some(100.0), is_steady, ..Symptom::new(class, range, claim) };
-    let mut history = History {
-        samples: &samples,
-        range,
-        reference,
-        has_problem_rows: false,
-        results: HashMap::new(),
-    };
+    let mut history = History { samples: &samples, range, reference, has_problem_rows: false, results: HashMap::new() };
     loop {
         let query = match cause.try_on(Case::new(&history, &RefCell::default(), NODE, range), &symptom) {
             Err(Stop::Pending(query)) => query,

@@ -123,10 +123,8 @@ pub(super) async fn summaries(
         match screening.unread(feed, range) {
             None => return Ok(Some(screening.summaries(feed, range))),
             Some(unread) if unread.intervals() <= NEW_INTERVALS_MAX => {
-                let sql = format!(
-                    "SELECT {NODE} AS node, t.* FROM ({}) t",
-                    feed.sql(&unread, &all_nodes(reader, feed), 1)
-                );
+                let sql =
+                    format!("SELECT {NODE} AS node, t.* FROM ({}) t", feed.sql(&unread, &all_nodes(reader, feed), 1));
                 return Ok(rows(reader, feed, sql).await?.map(|rows| {
                     screening.add(feed, &unread, &rows);
                     screening.summaries(feed, range)

@@ -92,7 +92,7 @@ impl ReportFormat {
             }
             Self::Table => {
                 let mut table = Table::new();
-                table.load_preset(presets::ASCII_MARKDOWN);
+                table.load_style(presets::ASCII_MARKDOWN);
                 table.set_header([
                     "work",
                     "clients",

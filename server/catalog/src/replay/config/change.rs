@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use unum_proto::model::{ChangeId, ConfigOutcome, FeatureLevel};
+use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::stored::{ReportDetails, RolloutState};
 
 use crate::apply::Transition;
@@ -12,10 +12,7 @@ use crate::config::change::{ConfigDone, ConfigIntent, ConfigProposal, ConfigRefu
 use crate::config::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Kind, Setting, Target, TargetState};
 
 impl Transition<'_> {
-    pub(crate) fn begin_at_level_4(
-        &mut self,
-        proposal: ConfigProposal,
-    ) -> Result<ConfigDone, ConfigRefusal> {
+    pub(crate) fn begin_at_level_4(&mut self, proposal: ConfigProposal) -> Result<ConfigDone, ConfigRefusal> {
         let ConfigProposal { change_key, who, host, statement, wish } = proposal;
         let (id, is_for_types) = (ChangeId::from(self.state.revision), wish.is_for_types());
         let ends_rollout = matches!(wish, ConfigIntent::Rollback { of } if self.state.active_rollout(of).is_some());

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use imbl::OrdMap;
-use unum_proto::model::{ChangeId, ConfigValue, FeatureLevel, NodeName};
+use unum_proto::model::{ChangeId, ConfigValue, NodeName};
 use unum_proto::stored::TargetDetails;
 
 use crate::State;
@@ -72,10 +72,7 @@ impl State {
     }
 
     /// The change and holder of each type value that satisfies `is_one`.
-    pub(crate) fn type_values_where(
-        &self,
-        is_one: &dyn Fn(ChangeId, &Setting) -> bool,
-    ) -> Vec<(ChangeId, Setting)> {
+    pub(crate) fn type_values_where(&self, is_one: &dyn Fn(ChangeId, &Setting) -> bool) -> Vec<(ChangeId, Setting)> {
         let all = self.held_type_values.iter().map(|((_, _, change), value)| (*change, &value.holder));
         all.filter(|(change, holder)| is_one(*change, holder))
             .map(|(change, holder)| (change, holder.clone()))

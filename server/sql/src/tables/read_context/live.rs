@@ -31,29 +31,24 @@ pub trait Live: std::fmt::Debug + Send + Sync {
         None
     }
     /// Whether `schemata` omits `history` and `inspection`, as in release 0.2.0.
-    #[doc(hidden)]
     fn hides_history_schemas(&self) -> bool {
         false
     }
     /// The implementation of the analysis functions.
-    #[doc(hidden)]
     fn analyzer(&self) -> Option<&dyn Analyzer> {
         None
     }
     /// The replica's scan for overdue nodes, and a time in microseconds that the leader's clock has reached. Without
     /// them, results have no warnings about such nodes.
-    #[doc(hidden)]
     fn overdue_nodes(&self) -> Option<(&OverdueNodes, i64)> {
         None
     }
     /// The ID of the oldest sample that the replica is still writing, if that will take several seconds.
-    #[doc(hidden)]
     fn delayed_sample(&self) -> Option<u64> {
         None
     }
     /// Waits, for a limited time, until the replica has copied the totals of expired samples from other members. Returns
     /// whether it still lacks any.
-    #[doc(hidden)]
     fn lacks_totals(&self) -> BoxFuture<'_, bool> {
         std::future::ready(false).boxed()
     }

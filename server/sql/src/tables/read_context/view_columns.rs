@@ -28,7 +28,7 @@ fn arrow_type(stored: &str) -> ArrowType {
 pub(super) fn columns(definition: &stored::View) -> SchemaRef {
     let field = |column: &stored::ViewColumn| {
         let field = Field::new(column.name.to_lowercase(), arrow_type(&column.sql_type), true);
-        field.with_metadata([(SHOWN_AS.to_owned(), column.name.clone())].into())
+        field.with_metadata([(SHOWN_AS.to_owned(), column.name.clone())])
     };
     Arc::new(Schema::new(definition.columns.iter().map(field).collect::<Vec<_>>()))
 }
