@@ -180,7 +180,7 @@ class Client(AttributeHint):
         if isinstance(rows, str | bytes):
             body = rows.encode() if isinstance(rows, str) else rows
         else:
-            body = encode_rows(rows, has_schema=bool(options.get("schema")))
+            body = encode_rows(rows, schema=options.get("schema"))
             options["format"] = "json"
         options |= {"node_type": node_type, "id": node_id, "table": table, "append": append}
         pairs = [(name, encode_option(name, value)) for name, value in options.items() if value is not None]

@@ -6,6 +6,7 @@ A literal is built only from digits, so a value cannot add anything else to the 
 import re
 from collections.abc import Iterable, Sequence
 from decimal import Decimal
+from enum import Enum
 
 from ._mapping.kinds import is_nested
 from .errors import ProgrammingError
@@ -23,6 +24,9 @@ _SCALE_MAX = 30
 
 
 def _literal(value: object) -> str | None:
+    # An enum is sent as in a column, even if it inherits from `bytes` or `Decimal`.
+    if isinstance(value, Enum):
+        return None
     if isinstance(value, bytes | bytearray | memoryview):
         return f"X'{memoryview(value).hex()}'"
     if not isinstance(value, Decimal) or not value.is_finite() or abs(value.adjusted()) > _DIGITS_MAX:

@@ -8,9 +8,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, make_dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
-from enum import Enum, Flag, IntEnum
+from enum import Enum, Flag, IntEnum, IntFlag, StrEnum
+from fractions import Fraction
 from http import HTTPStatus
 from ipaddress import IPv4Network
+from pathlib import PurePosixPath
 from typing import Any, Literal, NamedTuple, TypedDict
 from uuid import UUID
 
@@ -18,6 +20,7 @@ import attrs
 import numpy
 import pandas
 import pytest
+from pydantic import AnyUrl
 from support import PACKAGE, select
 from typing_extensions import TypeAliasType
 
@@ -113,6 +116,85 @@ def test_nested_value_is_the_same_json_everywhere_and_decodes(client, publish, n
         assert (result.columns, result.rows) == ([("v", "TEXT")], [{"v": text}])
         [decoded] = result.decode(row)
         assert (type(decoded.v), decoded.v) == (type(value), value)
+
+
+@pytest.mark.parametrize(
+    ("value", "other"),
+    [
+        (Level.LOW, Level.HIGH),
+        (HTTPStatus.NOT_FOUND, HTTPStatus.OK),
+        (Access.READ | Access.WRITE, Access.READ),
+        tuple(IntFlag("Mode", ["READ", "WRITE"])),
+        tuple(StrEnum("State", ["UP", "DOWN"])),
+        tuple(Enum("Color", {"RED": "red", "BLUE": "blue"})),
+        tuple(Enum("Rank", {"FIRST": 1, "SECOND": 2})),
+        tuple(Enum("Ratio", {"HALF": 0.5, "ALL": 1.0}, type=float)),
+        tuple(Enum("Price", {"LOW": "0.5", "HIGH": "1.5"}, type=Decimal)),
+        tuple(Enum("Magic", {"GZIP": b"\x1f", "ZIP": b"PK"}, type=bytes)),
+        tuple(Enum("Shape", {"SQUARE": (1, 1), "WIDE": (2, 1)})),
+        tuple(Enum("Period", {"HOUR": timedelta(hours=1), "DAY": timedelta(days=1)})),
+        (True, False),
+        (2**64 - 1, 2**64 - 2),
+        (0.1, 0.2),
+        (Fraction(1, 3), Fraction(2, 3)),
+        (numpy.float32(0.1), numpy.float32(0.2)),
+        (numpy.True_, numpy.False_),
+        (Decimal("1E+3"), Decimal("19.99")),
+        (Decimal("1E-7"), Decimal("2E-7")),
+        (Decimal("1E-31"), Decimal("1E+70")),
+        (Decimal("12345678901234567890.1"), Decimal("12345678901234567890.2")),
+        (NOON, NOON + timedelta(microseconds=1)),
+        (datetime.fromisoformat("2026-01-31 14:00+02:00"), datetime.fromisoformat("2026-01-31 14:00Z")),
+        (pandas.Timestamp("2026-01-31 12:00:00.000000999"), pandas.Timestamp("2026-01-31 12:00:00.000001")),
+        (numpy.datetime64("2026-01-31T12:00:00.000000999"), numpy.datetime64("2026-01-31T12:00:00.000001")),
+        (date(2026, 1, 31), date(2026, 2, 1)),
+        (time(12, 30), time(12, 30, 0, 1)),
+        (UUID(KEY), UUID(int=8)),
+        (PurePosixPath("/a"), PurePosixPath("/b")),
+        (IPv4Network("10.0.0.0/8"), IPv4Network("10.0.0.0/9")),
+        (AnyUrl("https://a.example"), AnyUrl("https://b.example")),
+        ([Level.LOW], [Level.HIGH]),
+        ({"b": NOON, "a": {2, 1}}, {}),
+        (Point(1, Decimal(2)), Point(2, Decimal(1))),
+        (numpy.array([0.5]), numpy.array([1.5])),
+    ],
+    ids=lambda value: type(value).__name__,
+)
+def test_parameter_matches_its_value_in_a_published_or_pushed_column(client, publish, name, value, other):
+    rows = [{"n": 1, "v": value}, {"n": 2, "v": other}]
+    publish(rows)
+    client.push(f"{name}/pushed", f"{name}_2", rows)
+    for table in name, f"{name}_2":
+        for row in rows:
+            assert select(client, f"SELECT n FROM cluster_{table} WHERE v = ?", row["v"]) == [(row["n"],)], table
+
+
+@pytest.mark.parametrize(
+    ("schema", "stored"),
+    [
+        ("v BIGINT", 1),
+        ("n INT, `V` tinyint unsigned NOT NULL", 1),
+        ("n DECIMAL(4,2),\n v DOUBLE", 1.0),
+        ("v BOOLEAN", True),
+        ("v TEXT, n INT", "HIGH"),
+        ("n INT COMMENT 'unlike, v INT', v VARCHAR(8)", "HIGH"),
+    ],
+)
+def test_pushed_enum_is_its_value_only_in_a_column_of_numbers(client, name, schema, stored):
+    client.push(f"{name}/a", name, [{"v": Level.HIGH}], schema=schema)
+    assert repr(select(client, f"SELECT v FROM cluster_{name}")) == repr([(stored,)])
+
+
+def test_enum_is_searched_by_value_in_json_and_numbers_and_by_name_in_text(client, publish, name):
+    rows = [{"v": level, "number": level, "levels": [level]} for level in Level]
+    publish(rows, types={"number": "BIGINT"})
+    for condition, parameter in [
+        ("number = ?", Level.HIGH.value),
+        ("? MEMBER OF (levels)", Level.HIGH.value),
+        ("JSON_CONTAINS(levels, ?)", [Level.HIGH]),
+        ("v MEMBER OF (?)", [Level.HIGH.name]),
+    ]:
+        assert select(client, f"SELECT v FROM cluster_{name} WHERE {condition}", parameter) == [("HIGH",)], condition
 
 
 def test_sql_filters_on_nested_values(client, publish, name):

@@ -1,4 +1,4 @@
-"""The mapping of release 0.4.0, whose processes share tables with later ones. This file passes with that package."""
+"""The mapping of values. Processes of different releases share tables, so a change here needs an upgrade step."""
 
 from dataclasses import dataclass, make_dataclass
 from datetime import date, datetime, time, timedelta
@@ -62,7 +62,8 @@ NODE = [
     (datetime, NAIVE, "DATETIME(6)", NAIVE),
     (timedelta, timedelta(seconds=1.5), "DOUBLE", 1.5),
     (date, date(2026, 1, 31), "TEXT", "2026-01-31"),
-    (Decimal, Decimal("1E+3"), "TEXT", "1E+3"),
+    (Decimal, Decimal("1E+3"), "TEXT", "1000"),
+    (Decimal, Decimal("1E+999"), "TEXT", "1E+999"),
     (Decimal, Decimal("NaN"), "TEXT", "NaN"),
     (PurePosixPath, PurePosixPath("/a"), "TEXT", "/a"),
     (Any, ip_address("::1"), "TEXT", "::1"),
@@ -76,11 +77,11 @@ NODE = [
 SENT = [
     (2**64 - 1, "BIGINT UNSIGNED", 2**64 - 1),
     (0.5, "DOUBLE", 0.5),
-    (Level.LOW, "BIGINT", 0),
-    (HTTPStatus.OK, "BIGINT", 200),
+    (Level.LOW, "TEXT", "LOW"),
+    (HTTPStatus.OK, "TEXT", "OK"),
     (State.UP, "TEXT", "up"),
-    (Color.BLUE, "BIGINT", 2),
-    (Access.READ | Access.WRITE, "BIGINT", 3),
+    (Color.BLUE, "TEXT", "BLUE"),
+    (Access.READ | Access.WRITE, "TEXT", "READ|WRITE"),
     (numpy.int8(3), "BIGINT", 3),
     (numpy.array(0.5), "DOUBLE", 0.5),
     (date(2026, 1, 31), "TEXT", "2026-01-31"),

@@ -105,13 +105,21 @@ def _sorted(items: list[Any]) -> list[Any]:
         return sorted(items, key=_ENCODER.encode)
 
 
-def _decimal_text(value: Decimal) -> str | None:
+def _is_in_range(value: Decimal) -> bool:
+    return abs(value.adjusted()) <= sys.float_info.max_10_exp
+
+
+def _decimal_text(value: Decimal) -> str:
+    """Avoids an exponent, because a cast to an integer reads 1E+3 as 1, and no parameter would match 1E-7."""
+    return f"{value:f}" if _is_in_range(value) else str(value)
+
+
+def _decimal_json(value: Decimal) -> str | None:
     if not value.is_finite():
         return None
-    if abs(value.adjusted()) > sys.float_info.max_10_exp:
+    if not _is_in_range(value):
         raise ValueError(f"{value!r} is out of range; pass None for a missing value")
-    # A cast to an integer would read 1E+3 as 1.
-    return f"{value:f}"
+    return _decimal_text(value)
 
 
 def _from_datetime64(value: Any) -> datetime | None:
@@ -171,7 +179,7 @@ _KINDS: list[tuple[Callable[[type], bool], Kind]] = [
     (_of(bytes, bytearray, memoryview), Kind(BYTES, to_base64, to_base64)),
     (_of(datetime), Kind(TIMESTAMP, microseconds, lambda moment: str(naive_utc(moment)))),
     (_of(timedelta), Kind(FLOAT64, timedelta.total_seconds, timedelta.total_seconds)),
-    (_of(Decimal), Kind(TEXT, str, _decimal_text)),
+    (_of(Decimal), Kind(TEXT, _decimal_text, _decimal_json)),
     (_of(date, time, *TEXT_TYPES), Kind(TEXT, str, str)),
     (models.is_secret, Kind(TEXT, lambda _: models.MASK, lambda _: models.MASK)),
     (models.is_text, Kind(TEXT, str, str)),

@@ -5,9 +5,10 @@ import io
 import json
 import logging
 import math
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import is_dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from decimal import Decimal
 from enum import Enum
 from typing import Any
@@ -18,6 +19,13 @@ from . import kinds, models, records
 _LOG = logging.getLogger("unum_client")
 _ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False)
 _NOT_FINITE = "the number is not finite; pass None instead of NaN or infinity"
+
+_SQL_STRING = re.compile(r"'(?:[^'\\]|\\.)*+'", re.DOTALL)
+# The start of a column's definition in `schema=`, if its type is a number or a boolean.
+_NUMBER_COLUMN = re.compile(
+    r"""(?:^|,)\s*+[`"]?(\w++)[`"]?\s*+(?:(?:TINY|SMALL|MEDIUM|BIG)?INT|BOOL|DOUBLE|FLOAT|REAL|DEC|NUMERIC)""",
+    re.IGNORECASE,
+)
 
 
 def encode(value: object) -> bytes:
@@ -50,7 +58,15 @@ def _to_parameter(value: object) -> object:
 
 
 def _to_value(value: Any) -> object:
-    """Like `to_plain`, but refuses what a whole column or parameter would silently lose."""
+    """Like `to_plain`, but for a whole column or parameter, which must equal the value in a node's column.
+
+    It refuses what either would silently lose.
+    """
+    if isinstance(value, Enum):
+        return kinds.enum_text(value)
+    if isinstance(value, datetime) and not kinds.is_missing(type(value)):
+        # The base class omits pandas' nanoseconds, as a node does. The server would round them.
+        return datetime.isoformat(kinds.naive_utc(value), " ")
     if isinstance(value, bytes | bytearray | memoryview):
         remedy = "pass value.decode() for text, or pass value.hex() and use UNHEX in SQL"
         raise TypeError(f"{type(value).__name__} is not supported; {remedy}")
@@ -83,7 +99,14 @@ def _as_mapping(row: Any) -> Mapping[str, object]:
     return row
 
 
-def _encode_row(number: int, row: object, decimals: set[str]) -> bytes:
+def _number_columns(schema: object) -> set[str]:
+    """The columns that `schema` declares as numbers or booleans. The server and `encode_option` validate it."""
+    if not isinstance(schema, str):
+        return set()
+    return set(_NUMBER_COLUMN.findall(_SQL_STRING.sub(" ", schema).lower()))
+
+
+def _encode_row(number: int, row: object, number_columns: set[str], decimals: set[str]) -> bytes:
     """Adds the names of the row's `Decimal` values to `decimals`."""
     try:
         values = dict(row if type(row) is dict else _as_mapping(row))
@@ -92,7 +115,10 @@ def _encode_row(number: int, row: object, decimals: set[str]) -> bytes:
     for name, value in values.items():
         if type(value) in kinds.JSON_SCALARS or (type(value) is float and math.isfinite(value)):
             continue
-        if isinstance(value, Decimal):
+        if isinstance(value, Enum):
+            # As with a node's `types=`, a column that is declared as a number gets the member's value.
+            value = value.value if str(name).lower() in number_columns else value
+        elif isinstance(value, Decimal):
             decimals.add(str(name))
         try:
             values[name] = _to_value(value)
@@ -101,7 +127,7 @@ def _encode_row(number: int, row: object, decimals: set[str]) -> bytes:
     return encode(values)
 
 
-def encode_rows(rows: Iterable[object], *, has_schema: bool) -> bytes:
+def encode_rows(rows: Iterable[object], *, schema: object) -> bytes:
     """Encodes rows as a JSON array with one row per line, so that an error's line number is the row number."""
     if isinstance(rows, Mapping):
         raise DataError('rows is a single dict; pass a list of dicts, one per row, as in [{"ok": 1}]')
@@ -113,8 +139,9 @@ def encode_rows(rows: Iterable[object], *, has_schema: bool) -> bytes:
         remedy = "pass rows.to_csv(index=False), after reset_index() if the index holds data such as times"
         raise DataError(f"rows is a {type(rows).__name__}; {remedy}")
     decimals: set[str] = set()
-    lines = [_encode_row(number, row, decimals) for number, row in enumerate(rows, 1)]
-    if decimals and not has_schema:
+    number_columns = _number_columns(schema)
+    lines = [_encode_row(number, row, number_columns, decimals) for number, row in enumerate(rows, 1)]
+    if decimals and not schema:
         remedy = "pass float(value), or declare the types with schema="
         _LOG.warning("Decimal values in %s are sent as text and sort as text; %s", ", ".join(sorted(decimals)), remedy)
     return b"[" + b",\n".join(lines) + b"]"

@@ -165,7 +165,7 @@ def _convert(choice: Choice, value: Any, place: _Place) -> object:
 
 
 def _to_member(cls: type[Enum], value: object) -> Enum:
-    """A node's column has a member's name or string value, and JSON has its value."""
+    """A column has a member's name or string value. JSON, and a column of numbers, have its value."""
     members = cls.__members__
     for member in members.values():
         if kinds.enum_text(member) == value:
