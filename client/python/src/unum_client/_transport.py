@@ -31,6 +31,10 @@ PACE_HEADER = "Unum-Pace-Percent"
 # Follows the low byte of the packet length: its high bytes, sequence number 0 and protocol version 10.
 MYSQL_GREETING = "\0\0\0\n"
 
+CERTIFICATE_FILES = ("replicas-authority.pem", "certificate.pem", "key.pem")
+# The dashes around a PEM label, as either byte order of UTF-16 contains them.
+UTF_16_DASHES = b"-\0-\0-\0-\0-"
+
 # The errors of a connection that its peer has closed.
 _CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 
@@ -108,12 +112,24 @@ def _tls_context(directory: Path, with_identity: bool) -> ssl.SSLContext:
         if with_identity:
             context.load_cert_chain(directory / "certificate.pem", directory / "key.pem")
     except OSError as error:
+        for name in CERTIFICATE_FILES if with_identity else CERTIFICATE_FILES[:1]:
+            if _is_utf_16(directory / name):
+                cause = f"{name} is UTF-16; convert it to UTF-8, as with `iconv -f UTF-16 -t UTF-8`"
+                raise errors.InterfaceError(f"cannot load certificates from {directory}: {cause}") from error
         remedy = (
             "pass a directory from `unum cert issue user/NAME --out DIR`: "
             "it needs replicas-authority.pem and, without a user, certificate.pem and key.pem"
         )
         raise errors.InterfaceError(f"cannot load certificates from {directory}: {error}; {remedy}") from error
     return context
+
+
+def _is_utf_16(pem_file: Path) -> bool:
+    """Only explains a failure. OpenSSL reads the files itself, and accepts any superset of ASCII."""
+    try:
+        return UTF_16_DASHES in pem_file.read_bytes()
+    except OSError:
+        return False
 
 
 def _connect_remedy(error: OSError) -> str:
@@ -215,7 +231,7 @@ class Transport:
         """The change time of each certificate file that exists."""
         times: dict[str, int] = {}
         if not isinstance(self._certs, ssl.SSLContext | None):
-            for name in ("replicas-authority.pem", "certificate.pem", "key.pem"):
+            for name in CERTIFICATE_FILES:
                 # `load_certs` reports a file that cannot be read.
                 with suppress(OSError):
                     times[name] = (self._certs / name).stat().st_ctime_ns

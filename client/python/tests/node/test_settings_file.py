@@ -1,5 +1,6 @@
 """The settings file, with a real replica and without one."""
 
+import codecs
 import json
 import os
 import socket
@@ -40,16 +41,48 @@ def stored(path):
     return json.loads(path.read_text())["values"]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
-def test_start_applies_the_file_as_a_set(offline_node, name, path, encoding):
+def test_start_applies_the_file_as_a_set(offline_node, name, path):
     values = {"min": "50", "max": "200", "unknown": "1", "size": "large"}
-    path.write_text(json.dumps(document(name, values)), encoding)
+    path.write_text(json.dumps(document(name, values)))
     high = Setting(10)
     low = Setting(1, validate=lambda value: value <= high.get())
     offline_node.setting("min", low).setting("max", high).setting("size", Setting(1)).start(wait=30)
     assert (low.get(), high.get()) == (50, 200)
     assert offline_node.wait_for_settings(0) is SettingsOrigin.FILE
     assert offline_node.status().setting_errors.keys() == {"size"}
+
+
+def city_file(name, newline="\n"):
+    """The city is on line 5."""
+    return json.dumps(document(name, {"city": "Zürich"}), ensure_ascii=False, indent=2).replace("\n", newline)
+
+
+@pytest.mark.parametrize("newline", ["\n", "\r\n"], ids=["lf", "crlf"])
+@pytest.mark.parametrize(
+    ("mark", "encoding"), [("", "utf-8"), ("\ufeff", "utf-8"), ("\ufeff", "utf-16-le"), ("\ufeff", "utf-16-be")]
+)
+def test_file_is_utf_8_or_has_a_byte_order_mark(offline_node, name, path, mark, encoding, newline):
+    path.write_bytes((mark + city_file(name, newline)).encode(encoding))
+    city = Setting("")
+    offline_node.setting("city", city).start(wait=30)
+    assert city.get() == "Zürich"
+
+
+@pytest.mark.parametrize(
+    ("mark", "encoding", "cause"),
+    [
+        (b"", "latin-1", "line 5 is not UTF-8"),
+        (codecs.BOM_UTF8, "latin-1", "line 5 is not UTF-8"),
+        (b"", "utf-16-le", "line 1 is not UTF-8"),
+        (b"", "utf-16-be", "line 1 is not UTF-8"),
+        (codecs.BOM_UTF32_LE, "utf-32-le", "line 1 is not UTF-16"),
+    ],
+)
+def test_other_encoding_is_reported_with_its_line(offline_node, name, path, mark, encoding, cause):
+    path.write_bytes(mark + city_file(name).encode(encoding))
+    status = offline_node.setting("city", Setting("")).start(wait=30).status()
+    assert status.settings_origin is SettingsOrigin.DEFAULTS
+    assert f"{path}: {cause}; convert the file" in status.settings_file_error
 
 
 def test_file_has_only_changed_values_and_no_secret(client, new_node, name, path):
@@ -103,7 +136,7 @@ node = new_node(settings_file={str(path)!r}).setting("size", size).start(wait=30
     ("content", "cause"),
     [
         (b"", "not valid JSON"),
-        (b'{"format": 1, "no\xff', "not valid JSON"),
+        (b'{"format": 1, "no', "not valid JSON"),
         (b"[" * 100_000, "not valid JSON"),
         (b" " * ((16 << 20) + 1), "the limit is 16777216"),
         (b'{"format": 2}', "format 1"),

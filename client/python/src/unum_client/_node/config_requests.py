@@ -36,4 +36,8 @@ class ConfigRequests:
             cause = f"cannot keep {KEY_FILE} in {certs} ({error.strerror})"
             self._problems.note(f"{cause}, so secret settings must be set again after a restart; {remedy}")
             key = opening_key(None)
+        except ValueError as error:
+            effect = "secret settings must be set again after a restart"
+            self._problems.note(f"{effect}, because the node cannot read {KEY_FILE} in {certs}: {error}")
+            key = opening_key(None)
         return {"opening_key": key}

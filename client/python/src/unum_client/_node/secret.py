@@ -7,6 +7,8 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
+from .text import decode_file
+
 MASK = "******"
 KEY_FILE = "secrets.key"
 KEY_BYTES = 32
@@ -38,8 +40,13 @@ def opening_key(directory: Path | None) -> str:
     """
     if directory and not (directory / KEY_FILE).exists():
         _create(directory / KEY_FILE)
-    material = b"".join((directory / KEY_FILE).read_bytes().split()) if directory else _PROCESS_KEY
+    material = _read(directory / KEY_FILE) if directory else _PROCESS_KEY
     return base64.b64encode(hashlib.sha256(b"unum opening key v1" + material).digest()).decode()
+
+
+def _read(path: Path) -> bytes:
+    """The file's text without whitespace, so that the key survives a change of its encoding or line endings."""
+    return b"".join(decode_file(path.read_bytes()).encode().split())
 
 
 def _create(path: Path) -> None:

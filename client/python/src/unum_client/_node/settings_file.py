@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from .problems import SETTINGS_FILE, Problems
 from .setting import Setting
+from .text import decode_file
 
 FORMAT = 1
 FILE_BYTES_MAX = 16 << 20
@@ -147,7 +148,11 @@ def _read(path: Path, node_type: str) -> dict[str, str]:
     if found.st_size > FILE_BYTES_MAX:
         raise ForeignError(f"it has {found.st_size} bytes; the limit is {FILE_BYTES_MAX}")
     try:
-        document = json.loads(path.read_bytes())
+        content = decode_file(path.read_bytes())
+    except ValueError as error:
+        raise DamagedError(str(error)) from None
+    try:
+        document = json.loads(content)
     except (ValueError, RecursionError) as error:
         raise DamagedError(f"it is not valid JSON: {error}") from None
     if not isinstance(document, dict) or document.get("format") != FORMAT:
