@@ -25,7 +25,11 @@ fn pieces(line: &str) -> Vec<(Style, String)> {
     let mut pieces = Vec::new();
     let mut length = 0;
     for token in &tokens {
-        let text = token.to_string();
+        let text = match token {
+            // Its `Display` adds a line end, although that is the next token.
+            Token::Whitespace(Whitespace::SingleLineComment { prefix, comment }) => format!("{prefix}{comment}"),
+            other => other.to_string(),
+        };
         length += text.len();
         pieces.push((style(token), text));
     }

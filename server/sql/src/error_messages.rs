@@ -68,7 +68,8 @@ const INTERNAL_FRAGMENTS: [&str; 27] = [
 /// Fragments of DataFusion's messages that show its internals, and the messages that replace them.
 #[rustfmt::skip]
 const REPLACEMENTS: &[(&str, &str)] = &[
-    ("logical expression WindowFunction", "a window function is not allowed here; compute it in a derived table, and filter outside"),
+    ("logical expression WindowFunction", WINDOW_NOT_ALLOWED),
+    ("Window function calls are not allowed in", WINDOW_NOT_ALLOWED),
     ("logical expression AggregateFunction", "an aggregate is not allowed here; filter with HAVING, or compute it in a derived table"),
     ("logical expression OuterReference", "this subquery cannot refer to an outer table; use a join, with ROW_NUMBER() OVER (PARTITION BY …) for the first rows of each group"),
     ("calls cannot be nested", NESTED_CALLS),
@@ -78,6 +79,8 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     ("MatchAgainst", "MATCH … AGAINST is not supported; use LIKE '%text%' or REGEXP 'pattern'"),
 ];
 
+const WINDOW_NOT_ALLOWED: &str =
+    "a window function is not allowed here; compute it in a derived table, and filter outside";
 const NESTED_CALLS: &str =
     "aggregate and window function calls cannot be nested; compute the inner call in a derived table";
 const USE_MYSQL_SYNTAX: &str = "rewrite it with the MySQL syntax and functions in docs/SQL.md";

@@ -6,14 +6,14 @@
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::expr::{AggregateFunction, AggregateFunctionParams, WindowFunctionParams};
 use datafusion::logical_expr::function::{AccumulatorArgs, AggregateFunctionSimplification, StateFieldsArgs};
 use datafusion::logical_expr::utils::AggregateOrderSensitivity;
 use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, AggregateUDFImpl, Documentation, Expr, GroupsAccumulator, Operator, ReversedUDAF,
-    SetMonotonicity, Signature, StatisticsArgs,
+    Accumulator, AggregateUDF, AggregateUDFImpl, DistinctHandling, Documentation, Expr, GroupsAccumulator, Operator,
+    ReversedUDAF, SetMonotonicity, Signature, StatisticsArgs,
 };
 
 use super::running::{self, Watch};
@@ -21,27 +21,47 @@ use super::running::{self, Watch};
 /// DataFusion aggregates whose memory use grows with their input. The others need only a few bytes.
 const GROWING: [&str; 4] = ["string_agg", "median", "percentile_cont", "approx_distinct"];
 
-/// Adds resource checks to `function` if it is listed in `GROWING`.
+/// DataFusion aggregates that copy their argument's metadata. It describes a table's column, not a computed value.
+const EXTREMES: [&str; 2] = ["min", "max"];
+
+/// Wraps `function` if it is listed in `GROWING` or `EXTREMES`.
 pub(super) fn watched(function: Arc<AggregateUDF>) -> Arc<AggregateUDF> {
-    match GROWING.contains(&function.name()) {
-        true => always(&function),
-        false => function,
+    if GROWING.contains(&function.name()) {
+        always(&function)
+    } else if EXTREMES.contains(&function.name()) {
+        wrap(&function, false)
+    } else {
+        function
     }
 }
 
 /// Adds resource checks to `function` unconditionally.
 pub(super) fn always(function: &AggregateUDF) -> Arc<AggregateUDF> {
-    Arc::new(AggregateUDF::new_from_impl(Watched(function.clone())))
+    wrap(function, true)
+}
+
+fn wrap(function: &AggregateUDF, grows: bool) -> Arc<AggregateUDF> {
+    Arc::new(AggregateUDF::new_from_impl(Watched { function: function.clone(), grows }))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Watched(AggregateUDF);
+struct Watched {
+    function: AggregateUDF,
+    /// Whether its accumulators need the checks.
+    grows: bool,
+}
+
+impl Watched {
+    fn checked(&self, inner: Box<dyn Accumulator>, is_window: bool) -> Box<dyn Accumulator> {
+        if self.grows { Box::new(WatchedAccumulator { inner, is_window, fed: 0 }) } else { inner }
+    }
+}
 
 /// Delegates methods to the wrapped aggregate.
 macro_rules! as_it_does {
     ($($name:ident($($argument:ident: $type:ty),*) -> $returns:ty;)*) => {
         $(fn $name(&self, $($argument: $type),*) -> $returns {
-            self.0.inner().$name($($argument),*)
+            self.function.inner().$name($($argument),*)
         })*
     };
 }
@@ -57,9 +77,10 @@ impl AggregateUDFImpl for Watched {
         window_function_display_name(params: &WindowFunctionParams) -> Result<String>;
         signature() -> &Signature;
         return_type(types: &[DataType]) -> Result<DataType>;
-        return_field(fields: &[FieldRef]) -> Result<FieldRef>;
         state_fields(args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>>;
         groups_accumulator_supported(args: AccumulatorArgs<'_>) -> bool;
+        groups_accumulator_supported_for_types(types: &[DataType], is_distinct: bool) -> Option<bool>;
+        distinct_handling() -> DistinctHandling;
         // A `GroupsAccumulator` needs no wrapper, because its memory is already reserved.
         create_groups_accumulator(args: AccumulatorArgs<'_>) -> Result<Box<dyn GroupsAccumulator>>;
         order_sensitivity() -> AggregateOrderSensitivity;
@@ -74,17 +95,18 @@ impl AggregateUDFImpl for Watched {
         set_monotonicity(data_type: &DataType) -> SetMonotonicity;
     }
 
+    fn return_field(&self, fields: &[FieldRef]) -> Result<FieldRef> {
+        let field = self.function.inner().return_field(fields)?;
+        Ok(Arc::new(Field::new(field.name(), field.data_type().clone(), field.is_nullable())))
+    }
+
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
         let is_window = is_window(&args);
-        Ok(Box::new(WatchedAccumulator { inner: self.0.inner().accumulator(args)?, is_window, fed: 0 }))
+        Ok(self.checked(self.function.inner().accumulator(args)?, is_window))
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(WatchedAccumulator {
-            inner: self.0.inner().create_sliding_accumulator(args)?,
-            is_window: true,
-            fed: 0,
-        }))
+        Ok(self.checked(self.function.inner().create_sliding_accumulator(args)?, true))
     }
 
     fn simplify_expr_op_literal(
@@ -95,17 +117,19 @@ impl AggregateUDFImpl for Watched {
         literal: &Expr,
         is_left: bool,
     ) -> Result<Option<Expr>> {
-        self.0.inner().simplify_expr_op_literal(function, argument, operator, literal, is_left)
+        self.function.inner().simplify_expr_op_literal(function, argument, operator, literal, is_left)
     }
 
     fn with_beneficial_ordering(self: Arc<Self>, is_so: bool) -> Result<Option<Arc<dyn AggregateUDFImpl>>> {
-        let ordered = Arc::clone(self.0.inner()).with_beneficial_ordering(is_so)?;
-        Ok(ordered.map(|ordered| Arc::new(Self(AggregateUDF::new_from_shared_impl(ordered))) as _))
+        let ordered = Arc::clone(self.function.inner()).with_beneficial_ordering(is_so)?;
+        Ok(ordered.map(|ordered| {
+            Arc::new(Self { function: AggregateUDF::new_from_shared_impl(ordered), grows: self.grows }) as _
+        }))
     }
 
     fn reverse_expr(&self) -> ReversedUDAF {
-        match self.0.inner().reverse_expr() {
-            ReversedUDAF::Reversed(reversed) => ReversedUDAF::Reversed(always(&reversed)),
+        match self.function.inner().reverse_expr() {
+            ReversedUDAF::Reversed(reversed) => ReversedUDAF::Reversed(wrap(&reversed, self.grows)),
             other => other,
         }
     }

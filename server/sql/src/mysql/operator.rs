@@ -308,17 +308,6 @@ impl Binary {
         matches!(self, Equal | NotEqual | Less | LessOrEqual | Greater | GreaterOrEqual | Same | When)
     }
 
-    /// The equivalent comparison with the operands swapped.
-    pub(crate) fn swapped(self) -> Self {
-        match self {
-            Self::Less => Self::Greater,
-            Self::LessOrEqual => Self::GreaterOrEqual,
-            Self::Greater => Self::Less,
-            Self::GreaterOrEqual => Self::LessOrEqual,
-            same => same,
-        }
-    }
-
     /// Infers the result type.
     pub(crate) fn returns(self, left: Type, right: Type) -> Type {
         match self {

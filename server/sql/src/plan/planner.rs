@@ -30,14 +30,9 @@ use crate::optimizer::cooperative_joins::CooperativeJoins;
 use crate::optimizer::guards::{KeepProjectionsAboveFilters, PushDownSafeFilters};
 use crate::optimizer::workarounds::aggregate_constraints::MaskAggregateConstraints;
 use crate::optimizer::workarounds::filter_projection::SplitFilterProjection;
-use crate::optimizer::workarounds::inner_limit::MaskInnerLimits;
-use crate::optimizer::workarounds::merge_order::RestoreMergeOrder;
 use crate::optimizer::workarounds::missing_sort::AddMissingSort;
-use crate::optimizer::workarounds::outer_join_constants::MaskOuterJoinConstants;
-use crate::optimizer::workarounds::rollup_constants::MaskRollupInput;
 use crate::optimizer::workarounds::{
-    filter_projection, global_aggregate_filter, group_keys, in_list_nulls, is_enabled, sort_expressions,
-    window_monotonicity,
+    filter_projection, global_aggregate_filter, group_keys, is_enabled, window_monotonicity,
 };
 use crate::statement::{PlanKey, Select};
 use crate::syntax::Fingerprint;
@@ -229,13 +224,11 @@ async fn physical(
     Ok((physical, batch_rows(logical)?))
 }
 
-/// DataFusion's logical optimizer rules, with the simplifier and filter pushdown replaced.
+/// DataFusion's logical optimizer rules, with filter pushdown replaced.
 fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mut rules = Optimizer::new().rules;
     for rule in &mut rules {
-        if rule.name() == in_list_nulls::REPLACES && is_enabled("in_list_nulls") {
-            *rule = Arc::new(in_list_nulls::SimplifyKeepingNulls);
-        } else if rule.name() == PushDownSafeFilters.name() {
+        if rule.name() == PushDownSafeFilters.name() {
             *rule = Arc::new(PushDownSafeFilters);
         }
     }
@@ -246,10 +239,7 @@ fn logical_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
 fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     let workaround = |name, rule: Arc<dyn PhysicalOptimizerRule + Send + Sync>| is_enabled(name).then_some(rule);
     let mut rules = Vec::new();
-    rules.extend(workaround("outer_join_constants", Arc::new(MaskOuterJoinConstants)));
-    rules.extend(workaround("rollup_constants", Arc::new(MaskRollupInput)));
     rules.extend(workaround("aggregate_constraints", Arc::new(MaskAggregateConstraints)));
-    rules.extend(workaround("inner_limit", Arc::new(MaskInnerLimits)));
     rules.push(Arc::new(KeepProjectionsAboveFilters));
     for rule in PhysicalOptimizer::new().rules {
         // The logical optimizer has placed each filter. This rule would merge those that must run in order.
@@ -263,7 +253,6 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     }
     let check = rules.pop();
     rules.extend(workaround("missing_sort", Arc::new(AddMissingSort)));
-    rules.extend(workaround("merge_order", Arc::new(RestoreMergeOrder)));
     rules.push(Arc::new(CooperativeJoins));
     rules.extend(check);
     rules
@@ -280,7 +269,6 @@ fn lowered(lowering: &mut Lowering, logical: LogicalPlan) -> datafusion::error::
         .and_then(|logical| apply::extract(logical, lowering.time_zone()))
         .and_then(workaround("global_aggregate_filter", global_aggregate_filter::rewrite))
         .and_then(workaround("group_keys", group_keys::rewrite))
-        .and_then(workaround("sort_expressions", sort_expressions::rewrite))
         .and_then(workaround("window_monotonicity", window_monotonicity::rewrite))
 }
 

@@ -141,7 +141,7 @@ pub(super) fn definition(statement: &mut Cursor<'_>, owner: &str) -> Result<Stri
             Token::Word(word) if word.value.starts_with('@') => return Err(variable(token, owner)),
             Token::Placeholder(_) | Token::AtSign => return Err(variable(token, owner)),
             Token::SingleQuotedString(value) | Token::DoubleQuotedString(value) => text += &quoted_text(value),
-            Token::Whitespace(Whitespace::SingleLineComment { .. }) => text.push('\n'),
+            Token::Whitespace(Whitespace::SingleLineComment { .. }) => {}
             Token::Whitespace(Whitespace::MultiLineComment(_)) => text.push(' '),
             other => text += &other.to_string(),
         }

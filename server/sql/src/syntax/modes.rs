@@ -10,6 +10,7 @@ use std::borrow::Cow;
 
 use sqlparser::dialect::Dialect;
 use sqlparser::parser::ParserError;
+use sqlparser::tokenizer::Whitespace;
 use sqlparser::tokenizer::{Token, Tokenizer, Word};
 use unum_proto::model::SqlSession;
 
@@ -105,7 +106,13 @@ pub fn plain<'a>(text: &'a str, session: &SqlSession) -> Result<Cow<'a, str>, Er
         if matches!((&before, &token), (Some(Token::Word(_) | Token::Number(..)), Token::Word(_) | Token::Number(..))) {
             written.push(' ');
         }
-        written.push_str(&token.to_string());
+        match &token {
+            // Its `Display` adds a line end, although that is the next token.
+            Token::Whitespace(Whitespace::SingleLineComment { prefix, comment }) => {
+                written.extend([prefix.as_str(), comment])
+            }
+            other => written.push_str(&other.to_string()),
+        }
         before = Some(token);
     }
     Ok(Cow::Owned(written))

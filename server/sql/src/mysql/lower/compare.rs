@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use datafusion::common::{Column, DFSchema, DFSchemaRef, Result, ScalarValue, plan_err};
-use datafusion::logical_expr::expr::{Case, InList, InSubquery, Placeholder};
+use datafusion::logical_expr::expr::{InList, InSubquery, Placeholder};
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator as Native, Projection, Subquery, binary_expr};
 
 use super::convert::{convert, literal_value};
 use super::json::json_condition;
-use super::types::{literal, null_of, type_of};
+use super::types::{null_of, type_of};
 use super::{Lowering, instants};
 use crate::mysql::columns;
 use crate::mysql::comparison::{
@@ -21,18 +21,14 @@ use crate::mysql::operator::Binary;
 use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
 use crate::mysql::value::{Number, Value, leading_number};
-use crate::optimizer::workarounds::is_enabled;
 
-/// Lowers `left op right`. A constant operand is moved to the right, because DataFusion treats `2 = v` and `v = 2` as
-/// contradictory.
+/// Lowers `left op right`.
 pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
     if op == Binary::When {
         let left = without_json(left, type_of(&right, schema)?, schema)?;
         let right = without_json(right, type_of(&left, schema)?, schema)?;
         return compare(left, Binary::Equal, right, schema);
     }
-    let is_turned = is_enabled("constant_order") && left.column_refs().is_empty() && !right.column_refs().is_empty();
-    let (left, op, right) = if is_turned { (right, op.swapped(), left) } else { (left, op, right) };
     let (left, right) = known(left, right, schema)?;
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
     // A placeholder takes the type of the other operand.
@@ -43,13 +39,9 @@ pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) ->
         return null_of(&Type::Bool.arrow());
     }
     match form(type_left, type_right) {
-        Form::Typed(common) if op == Binary::Same => {
-            same(side(left, common, schema)?, side(right, common, schema)?, common)
-        }
         Form::Typed(common) => Ok(binary_expr(side(left, common, schema)?, native(op), side(right, common, schema)?)),
         keyed @ (Form::ExactOrText | Form::Json) => match op {
-            Binary::Same => same(key(left, keyed, schema)?, key(right, keyed, schema)?, Type::Text),
-            Binary::Equal | Binary::NotEqual => {
+            Binary::Same | Binary::Equal | Binary::NotEqual => {
                 Ok(binary_expr(key(left, keyed, schema)?, native(op), key(right, keyed, schema)?))
             }
             _ => {
@@ -79,22 +71,6 @@ fn without_json(expr: Expr, beside: Type, schema: &DFSchema) -> Result<Expr> {
         Type::Json => convert(expr, Type::Text, schema),
         _ => Ok(expr),
     }
-}
-
-/// Lowers `left <=> right`. Between columns it becomes two equalities of non-null values, because DataFusion confuses
-/// `=` with `IS NOT DISTINCT FROM` when it merges joins.
-fn same(left: Expr, right: Expr, common: Type) -> Result<Expr> {
-    if !is_enabled("null_safe_join") || left.column_refs().is_empty() || right.column_refs().is_empty() {
-        return Ok(binary_expr(left, Native::IsNotDistinctFrom, right));
-    }
-    let none = columns::literal(&Value::text(String::new()), common).map(literal)?;
-    let none = if common.has_date() { literal(ScalarValue::new_zero(&common.arrow())?) } else { none };
-    let filled = |side: &Expr| {
-        let branches = vec![(Box::new(side.clone().is_null()), Box::new(none.clone()))];
-        Expr::Case(Case::new(None, branches, Some(Box::new(side.clone()))))
-    };
-    let values = binary_expr(filled(&left), Native::Eq, filled(&right));
-    Ok(binary_expr(binary_expr(left.is_null(), Native::Eq, right.is_null()), Native::And, values))
 }
 
 /// Converts an operand to the comparison's common type. A string that is not a valid time sorts before all times.

@@ -12,7 +12,7 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 
 use crate::mysql::fallible::call_can_fail;
-use crate::optimizer::workarounds::property_mask::{MaskedProperties, PropertyMask};
+use crate::optimizer::workarounds::constraint_mask::ConstraintMask;
 
 /// Puts an operator that no projection passes below each such projection.
 #[derive(Debug)]
@@ -29,9 +29,7 @@ impl PhysicalOptimizerRule for KeepProjectionsAboveFilters {
             if !columns.any(|column| can_fail(&column.expr)) || !plan.exists(|node| Ok(node.is::<FilterExec>()))? {
                 return Ok(Transformed::no(plan));
             }
-            plan.map_children(|input| {
-                Ok(Transformed::yes(Arc::new(PropertyMask::new(input, MaskedProperties::Constraints)) as _))
-            })
+            plan.map_children(|input| Ok(Transformed::yes(Arc::new(ConstraintMask::new(input)) as _)))
         });
         Ok(kept?.data)
     }

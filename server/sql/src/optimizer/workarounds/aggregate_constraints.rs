@@ -14,7 +14,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 
-use super::property_mask::{MaskedProperties, PropertyMask};
+use super::constraint_mask::ConstraintMask;
 
 /// Hides the uniqueness constraints of aggregates. Must run before any rule that uses orderings.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl PhysicalOptimizerRule for MaskAggregateConstraints {
             let has_constraints = plan.downcast_ref::<AggregateExec>().is_some()
                 && plan.equivalence_properties().constraints().iter().next().is_some();
             match has_constraints {
-                true => Ok(Transformed::yes(Arc::new(PropertyMask::new(plan, MaskedProperties::Constraints)) as _)),
+                true => Ok(Transformed::yes(Arc::new(ConstraintMask::new(plan)) as _)),
                 false => Ok(Transformed::no(plan)),
             }
         });

@@ -17,7 +17,7 @@ typed_rows! {
     "tables": UInt64, "Number of tables with rows, counted once per node" => held.tables;
     "rows": UInt64, "Number of rows" => held.rows;
     "bytes": UInt64, "Stored size in bytes, as counted against limits.catalog_bytes_max and limits.node_bytes_max" => held.bytes;
-    "change_bytes": UInt64, "For the catalog: size of the configuration changes; not part of bytes from feature level 5 on" => whole.map(State::change_bytes);
+    "change_bytes": UInt64, "For the catalog: size of the configuration changes; not part of bytes" => whole.map(State::change_bytes);
     "tombstone_bytes": UInt64, "For the catalog: size of the records of removed nodes; likewise" => whole.map(State::tombstone_bytes);
     "unused_lease_bytes": UInt64, "For the catalog: size of the leases that have no node" => whole.map(State::unused_lease_bytes);
 }

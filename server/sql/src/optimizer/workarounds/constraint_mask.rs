@@ -1,4 +1,4 @@
-//! A pass-through operator that hides its input's equivalence properties, or only its constraints, from the optimizer.
+//! A pass-through operator that hides its input's uniqueness constraints from the optimizer.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,48 +6,32 @@ use std::sync::Arc;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Constraints, Result, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties};
 
-/// The plan properties to hide.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum MaskedProperties {
-    /// All equivalence properties.
-    All,
-    /// Only uniqueness constraints.
-    Constraints,
-}
-
-/// Passes rows through unchanged, but hides properties of its input from the optimizer.
+/// Passes rows through unchanged, but hides the constraints of its input from the optimizer.
 #[derive(Debug)]
-pub(crate) struct PropertyMask {
+pub(crate) struct ConstraintMask {
     input: Arc<dyn ExecutionPlan>,
-    forgets: MaskedProperties,
     properties: Arc<PlanProperties>,
 }
 
-impl PropertyMask {
-    /// Wraps `input`, hiding the properties that `forgets` selects.
-    pub(crate) fn new(input: Arc<dyn ExecutionPlan>, forgets: MaskedProperties) -> Self {
-        let known = match forgets {
-            MaskedProperties::All => EquivalenceProperties::new(input.schema()),
-            MaskedProperties::Constraints => {
-                input.equivalence_properties().clone().with_constraints(Constraints::default())
-            }
-        };
+impl ConstraintMask {
+    pub(crate) fn new(input: Arc<dyn ExecutionPlan>) -> Self {
+        let known = input.equivalence_properties().clone().with_constraints(Constraints::default());
         let properties = Arc::new(PlanProperties::clone(input.properties()).with_eq_properties(known));
-        Self { input, forgets, properties }
+        Self { input, properties }
     }
 }
 
-impl DisplayAs for PropertyMask {
+impl DisplayAs for ConstraintMask {
     fn fmt_as(&self, _: DisplayFormatType, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("SilentExec")
     }
 }
 
-impl ExecutionPlan for PropertyMask {
+impl ExecutionPlan for ConstraintMask {
     fn name(&self) -> &'static str {
         "SilentExec"
     }
@@ -61,7 +45,7 @@ impl ExecutionPlan for PropertyMask {
     }
 
     fn maintains_input_order(&self) -> Vec<bool> {
-        vec![self.forgets == MaskedProperties::Constraints]
+        vec![true]
     }
 
     fn apply_expressions(
@@ -77,7 +61,7 @@ impl ExecutionPlan for PropertyMask {
         _: ReplaceChildrenOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         match <[_; 1]>::try_from(children) {
-            Ok([input]) => Ok(Arc::new(Self::new(input, self.forgets))),
+            Ok([input]) => Ok(Arc::new(Self::new(input))),
             Err(children) => internal_err!("expected one input, got {}", children.len()),
         }
     }
