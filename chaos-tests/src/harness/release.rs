@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use unum_client::FeatureLevel;
 
 use crate::harness::cluster::{Cluster, Setup, binary, run};
 use crate::harness::host::sh;
@@ -97,21 +96,34 @@ impl Fixture {
 
     /// Verifies that the running replica returns the results that the release returned.
     pub fn verify_results(&self) -> anyhow::Result<()> {
-        self.verify_queries("queries.sql", "expected.csv")
+        self.verify_queries("queries.sql", "expected.csv", &[])
+    }
+
+    /// Like [`Self::verify_results`], after a restore. That holds the open configuration changes, which releases before
+    /// 0.4.0 did not, so their rows of those changes are not compared.
+    pub fn verify_restored_results(&self) -> anyhow::Result<()> {
+        if self.path("directory-queries.sql").exists() {
+            return self.verify_results();
+        }
+        let held = self.unum(&["sql", "--format=csv", "-e", "SELECT id FROM config_changes WHERE state = 'held'"])?;
+        self.verify_queries("queries.sql", "expected.csv", &Vec::from_iter(held.lines().skip(1)))
     }
 
     /// Like [`Self::verify_results`], for results that a restore changes. Releases before 0.4.0 recorded none.
     pub fn verify_directory_results(&self) -> anyhow::Result<()> {
         if self.path("directory-queries.sql").exists() {
-            self.verify_queries("directory-queries.sql", "directory-expected.csv")?;
+            self.verify_queries("directory-queries.sql", "directory-expected.csv", &[])?;
         }
         Ok(())
     }
 
-    fn verify_queries(&self, queries: &str, expected: &str) -> anyhow::Result<()> {
+    /// Omits the rows whose first value is in `omitted`.
+    fn verify_queries(&self, queries: &str, expected: &str, omitted: &[&str]) -> anyhow::Result<()> {
         let actual = self.unum(&["sql", "--bail", "--format", "csv", "-f", &self.path(queries).to_string_lossy()])?;
         let expected = std::fs::read_to_string(self.path(expected))?;
-        ensure!(actual.lines().eq(expected.lines()), "results:\n{actual}\ninstead of:\n{expected}");
+        let is_compared = |row: &&str| !row.split_once(',').is_some_and(|(first, _)| omitted.contains(&first));
+        let is_equal = actual.lines().filter(is_compared).eq(expected.lines().filter(is_compared));
+        ensure!(is_equal, "results:\n{actual}\ninstead of:\n{expected}");
         Ok(())
     }
 

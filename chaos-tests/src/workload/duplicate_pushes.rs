@@ -3,8 +3,6 @@
 //! A push is sent to several replicas concurrently, and again after later pushes. These clients use the protocol
 //! directly because the SDK resends only unanswered requests. After an acknowledged push, the registers are deltas.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use rand::Rng;
@@ -12,7 +10,7 @@ use rand::seq::SliceRandom;
 use tokio::task::JoinSet;
 use tonic::transport::Endpoint;
 use unum_client::{Certificates, Error, NodeDescription};
-use unum_proto::model::{DeltaPush, FeatureLevel, PackedRows, Push, PushOutcome, RetryReason, SchemasSent, TableDelta};
+use unum_proto::model::{DeltaPush, PackedRows, Push, PushOutcome, RetryReason, SchemasSent, TableDelta};
 use unum_proto::net::connector::{Secured, connect_lazy};
 use unum_proto::wire::ingest_client::IngestClient;
 

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, Setup, binary, run, until};
 use unum_chaos_tests::harness::host::{shifted_clock, skip};
 use unum_chaos_tests::harness::proxy;
-use unum_chaos_tests::harness::release::{Fixture, connection_flags};
+use unum_chaos_tests::harness::release::connection_flags;
 
 const CHECKS: [&str; 7] = ["quorum", "versions", "clocks", "peer latency", "disk", "certificates", "other alarms"];
 

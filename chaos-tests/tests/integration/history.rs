@@ -8,7 +8,6 @@ use futures::future::try_join_all;
 use unum_chaos_tests::counter::{counter, counter_with, publisher};
 use unum_chaos_tests::harness::cluster::{Cluster, Setup, binary, run, until};
 use unum_chaos_tests::harness::query::first;
-use unum_chaos_tests::harness::release::Fixture;
 use unum_chaos_tests::sample_model::{Model, as_of, samples_where};
 use unum_client::{Change, Error};
 

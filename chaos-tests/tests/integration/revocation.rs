@@ -5,7 +5,7 @@ use unum_chaos_tests::counter::counter;
 use unum_chaos_tests::findings::rows;
 use unum_chaos_tests::harness::cluster::{Authority, Cluster, Finished, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::http::Http;
-use unum_chaos_tests::harness::release::{Fixture, connection_flags};
+use unum_chaos_tests::harness::release::connection_flags;
 use unum_client::{Client, Error, NodeDescription, NodeKey, Publisher};
 
 const HOST: &str = "node/unum-host/db1";

@@ -42,7 +42,7 @@ async fn verify(kind: &str) -> anyhow::Result<()> {
 
         fixture.restore("backup")?;
         fixture.cluster.start_all().await?;
-        fixture.verify_results()?;
+        fixture.verify_restored_results()?;
         log_in_and_stop(&mut fixture).await?;
     }
     Ok(())

@@ -143,7 +143,7 @@ fn explicit_schema_overrides_inferred_types() {
         ("a\n1\n", "a BIGINT PRIMARY KEY", "column a has the unsupported option PRIMARY KEY"),
         ("a\n1\n", "a BIGINT, UNIQUE (a)", "unsupported constraint UNIQUE"),
         ("a\n1\n", "a BIGINT); DROP TABLE (x", "invalid schema"),
-        ("a\n1\n", "a BIGINT, a TEXT", "names the column a twice"),
+        ("a\n1\n", "a BIGINT, a TEXT", "has a duplicate column a"),
         ("a\n1\n", "a-b TEXT", "invalid schema"),
         ("a\n1\n", "", "no columns are defined"),
     ] {

@@ -17,7 +17,7 @@ pub const INVALID: &str = " /* invalid */";
 /// Ends a comment that names a clause which the agent cannot see.
 pub const OMITTED: &str = " is omitted */";
 
-/// The line of a materialized view, which agents publish from feature level 5 on.
+/// The line of a materialized view.
 pub const MATERIALIZED_VIEW: &str = "storage: MATERIALIZED VIEW";
 /// The object of `details` that lists a MySQL table's columns.
 pub const COLUMN_ORDER: &str = "column order";

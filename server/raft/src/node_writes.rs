@@ -1,7 +1,6 @@
 //! Batches the writes that nodes cause besides pushes: registrations, releases, reports and sealing keys.
 //!
-//! One batch is in flight, and the next fills meanwhile, so a lone write does not wait. From feature level 4 on, a batch
-//! is one log entry. Below that, its commands are proposed concurrently, so their entries share messages and syncs.
+//! One batch is in flight, and the next fills meanwhile, so a lone write does not wait. A batch is one log entry.
 
 mod queue;
 

@@ -31,16 +31,17 @@ fn push(id: &str, sequence: u64, tables: Vec<TableSnapshot>) -> Push {
     Push::new(NodeDescription::new(key(id)), 1, sequence, tables).unwrap()
 }
 
-/// At revision and second 4, `a` cannot collect `jobs` and confirms `queues`. Node `c` is down.
+/// At second 4, `a` cannot collect `jobs` and confirms `queues`. Node `c` is down.
 fn fixture() -> Fixture {
-    let unchanged = vec![UnchangedTable { table: "queues".parse().unwrap(), revision: 1, collected_at_us: START_US }];
+    let mut state = crate::fixture::empty_state();
+    let revision = state.revision + 1;
+    let unchanged = vec![UnchangedTable { table: "queues".parse().unwrap(), revision, collected_at_us: START_US }];
     let pushes = [
         push("a", 1, vec![table("jobs", 2), table("queues", 1)]),
         push("b", 1, vec![table("jobs", 0), table("sources", 1)]),
         push("c", 1, vec![table("jobs", 3)]),
         Push { refused: vec![TableRefusal::stale("jobs", "timed out")], unchanged, ..push("a", 2, Vec::new()) },
     ];
-    let mut state = crate::fixture::empty_state();
     for (second, push) in (1_i64..).zip(pushes) {
         let (received_at_us, pushes) = (START_US + second * 1_000_000, vec![StampedPush::new(push)]);
         state.apply(state.revision + 1, Command::Pushes { received_at_us, pushes });

@@ -93,7 +93,8 @@ async fn reader_role_cannot_read_tables_with_statement_text() {
         with_statements += usize::from(has_statements);
         let read = fixture.answer(&format!("SELECT * FROM cluster_{}", table.name)).await;
         // Check only for denial, since the table may not exist yet.
-        assert_eq!(matches!(read, Err(Error::Denied(_))), has_statements, "{}", table.name);
+        let is_restricted = has_statements || table.name == "table_definitions";
+        assert_eq!(matches!(read, Err(Error::Denied(_))), is_restricted, "{}", table.name);
     }
     assert!(with_statements >= 7);
 

@@ -9,7 +9,6 @@ use mysql_async::prelude::Queryable;
 use unum_chaos_tests::harness::cluster::{Cluster, run, until};
 use unum_chaos_tests::harness::databases::{Database, Kind};
 use unum_chaos_tests::harness::host::{is_installed, skip};
-use unum_chaos_tests::harness::release::Fixture;
 use unum_client::kill::{KillOutcome, SessionKill};
 use unum_client::{
     Client, Consistency, DataType, Error, FlightClient, NodeDescription, NodeKey, Publisher, Table, Value,

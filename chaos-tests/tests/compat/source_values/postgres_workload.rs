@@ -1,7 +1,6 @@
 //! The workload tables of PostgreSQL.
 
 use unum_chaos_tests::harness::cluster::until;
-use unum_chaos_tests::harness::release::Fixture;
 
 use super::postgres::start;
 use super::{Monitor, OF_ONE_SESSION, node};

@@ -5,7 +5,6 @@ use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::harness::query::{reaches, texts};
-use unum_chaos_tests::harness::release::Fixture;
 use unum_client::{DataType, Error, NodeDescription, NodeKey, OwnInstance, Table};
 
 const STATUS: &str = "SELECT status FROM nodes WHERE node_type = 'test' AND id = 'a'";

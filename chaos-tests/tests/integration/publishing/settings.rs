@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use unum_chaos_tests::counter::publisher;
 use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
 use unum_chaos_tests::harness::query::{last_change, reaches};
-use unum_chaos_tests::harness::release::Fixture;
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, Subscription, config_table};
 use unum_client::{Client, Publisher};
 use unum_proto::wire;

@@ -101,5 +101,14 @@ async fn nested_values_are_filtered_in_sql_and_decode_again() -> Result<()> {
     }
     let result = client.query("SELECT tags FROM cluster_jobs ORDER BY id").await?;
     assert_fails(result.decode::<Numbers>(), "column \"tags\": invalid type: string \"tag 1\", expected u32");
+
+    // Text that only starts like JSON does not change how later rows are decoded.
+    #[derive(Deserialize)]
+    struct Any {
+        value: serde_json::Value,
+    }
+    let mixed = client.query("SELECT '[INFO] a' AS value, 1 AS n UNION ALL SELECT '[1]', 2 ORDER BY n").await?;
+    let values: Vec<_> = mixed.decode::<Any>()?.into_iter().map(|any| any.value).collect();
+    assert_eq!(values, [json!("[INFO] a"), json!([1])]);
     Ok(())
 }

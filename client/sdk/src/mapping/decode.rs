@@ -45,7 +45,7 @@ impl Form {
         match value {
             Datum::Plain(ValueRef::Timestamp(_)) | Datum::Timestamp { .. } => TIMES,
             Datum::Plain(ValueRef::Text(text)) => match text.as_bytes().first() {
-                Some(b'[' | b'{') => &[Self::Json, Self::Plain],
+                Some(b'[' | b'{') if is_json(text) => &[Self::Json, Self::Plain],
                 // A number or a boolean in a TEXT column.
                 Some(b'-' | b'0'..=b'9' | b't' | b'f') if is_json(text) => &[Self::Plain, Self::Json],
                 _ => &[Self::Plain],
@@ -75,17 +75,21 @@ impl Form {
 /// `choices` has the form with which each column starts. It is the one that last succeeded, so most rows need one attempt.
 fn decode_row<T: DeserializeOwned>(row: &dyn ResultRow, choices: &mut Vec<usize>) -> Result<T, DecodeError> {
     choices.resize(row.width(), 0);
-    let mut failures = Vec::new();
+    let (mut failures, mut json_error) = (Vec::new(), None);
     loop {
         let mut columns = Columns { row, choices, position: 0, failed: None };
         let error = match T::deserialize(MapAccessDeserializer::new(&mut columns)) {
             Ok(decoded) => return Ok(decoded),
             Err(error) => error,
         };
-        let Some(Failure { position, form_count }) = columns.failed else { return Err(error) };
+        let Some(Failure { position, form_count, form }) = columns.failed else { return Err(error) };
         failures.push(position);
         if failures.iter().filter(|failed| **failed == position).count() >= form_count {
-            return Err(error);
+            // The error of the parsed form tells which part of a nested value does not fit.
+            return Err(json_error.filter(|(at, _)| *at == position).map_or(error, |(_, error)| error));
+        }
+        if matches!(form, Form::Json) {
+            json_error = Some((position, error));
         }
         choices[position] = (choices[position] + 1) % form_count;
     }
@@ -94,6 +98,7 @@ fn decode_row<T: DeserializeOwned>(row: &dyn ResultRow, choices: &mut Vec<usize>
 /// A value that its field did not accept.
 struct Failure {
     position: usize,
+    form: Form,
     form_count: usize,
 }
 
@@ -120,8 +125,9 @@ impl<'de> MapAccess<'de> for Columns<'_> {
         self.position += 1;
         let value = &row.datum(position);
         let forms = Form::all(value);
-        forms[self.choices[position] % forms.len()].offer(value, seed).map_err(|error| {
-            self.failed = Some(Failure { position, form_count: forms.len() });
+        let form = forms[self.choices[position] % forms.len()];
+        form.offer(value, seed).map_err(|error| {
+            self.failed = Some(Failure { position, form, form_count: forms.len() });
             DecodeError::custom(format_args!("column {:?}: {error}", row.name(position)))
         })
     }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
+use unum_proto::model::FeatureLevel;
 use unum_proto::model::{NodeDescription, NodeKey, PushOutcome};
 use unum_proto::wire;
 use unum_proto::wire::config_server::{Config, ConfigServer};
@@ -116,7 +117,12 @@ impl Ingest for Replica {
                 let outcome =
                     PushOutcome::Accepted { revision: 1, duplicate: false, refused: Vec::new(), notes: Vec::new() };
                 let pace_percent = replica.pace_percent.load(Ordering::SeqCst);
-                Ok::<_, Status>(wire::PushReply { pace_percent, ..wire::PushReply::new(sequence, Ok(outcome)) })
+                let feature_level = FeatureLevel::NEWEST.get();
+                Ok::<_, Status>(wire::PushReply {
+                    pace_percent,
+                    feature_level,
+                    ..wire::PushReply::new(sequence, Ok(outcome))
+                })
             }
         };
         Ok(Response::new(request.into_inner().then(reply).boxed()))
@@ -124,7 +130,10 @@ impl Ingest for Replica {
 
     async fn register(&self, _: Request<wire::RegisterRequest>) -> Result<Response<wire::RegisterReply>, Status> {
         self.attempt().await?;
-        Ok(Response::new(wire::RegisterReply::new(Ok(1))))
+        Ok(Response::new(wire::RegisterReply {
+            feature_level: FeatureLevel::NEWEST.get(),
+            ..wire::RegisterReply::new(Ok(1))
+        }))
     }
 
     async fn release(&self, _: Request<wire::ReleaseRequest>) -> Result<Response<wire::ReleaseReply>, Status> {

@@ -84,7 +84,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     if text.trim().is_empty() {
         warn("there is no statement to run; pass one with -e 'SQL', or use a terminal (docker exec -it, ssh -t)");
     }
-    let script = Script { bail: args.bail, output: args.output.as_deref(), file, ..Script::default() };
+    let script = Script { format, bail: args.bail, output: args.output.as_deref(), file };
     Ok(match unum_repl::run_script(&client, &text, script, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
         Verdict::Failed { exit_code } => ExitCode::from(exit_code),

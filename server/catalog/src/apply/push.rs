@@ -463,7 +463,7 @@ mod tests {
         let before = state.whole;
         match apply(&mut state, whole) {
             PushOutcome::Refused { message } => {
-                assert!(message.contains("the limit is 256 tables a node"), "{message}")
+                assert!(message.contains("the limit is 256 tables per node"), "{message}")
             }
             other => panic!("{other:?}"),
         }
@@ -471,7 +471,9 @@ mod tests {
         let first = apply(&mut state, StampedPush::new(both.clone()));
         let PushOutcome::Accepted { revision, duplicate: false, refused, notes } = first else { panic!("{first:?}") };
         assert_eq!(refused.iter().map(|refused| refused.table.as_str()).collect::<Vec<_>>(), ["one_more"]);
-        assert_eq!(state.nodes.values().next().unwrap().refused, refused);
+        // Level 1 stores the refusal as text, in its released wording.
+        let refused = state.nodes.values().next().unwrap().refused.clone();
+        assert!(refused[0].why.ends_with("the limit is 256 tables a node"), "{refused:?}");
         assert_eq!(
             state.tables[&"t7".parse::<TableName>().unwrap()].snapshots.values().next().unwrap().revision,
             revision

@@ -378,11 +378,11 @@ mod tests {
     fn out_of_order_part_is_refused() {
         let mut cluster = Cluster::new();
         let told = cluster.push(1, part(2, true), [1]).remove(0);
-        assert!(told.contains("part 2 of table t of node db/1 came, and part 1 is next"), "{told}");
+        assert!(told.contains("received part 2 of table t from node db/1, but expected part 1"), "{told}");
         cluster.push(2, part(1, false), [1]);
-        assert!(cluster.push(3, part(3, true), [3])[0].contains("and part 2 is next"));
+        assert!(cluster.push(3, part(3, true), [3])[0].contains("but expected part 2"));
         cluster.push(4, Placement::WHOLE, [5]);
-        assert!(cluster.push(5, part(2, true), [2])[0].contains("and part 1 is next"));
+        assert!(cluster.push(5, part(2, true), [2])[0].contains("but expected part 1"));
         // Restarting at part 1 discards the unfinished upload.
         cluster.push(6, part(1, false), [6]);
         cluster.push(7, part(1, true), [7]);

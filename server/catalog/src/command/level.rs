@@ -51,6 +51,11 @@ impl Command {
 /// The feature level that introduced a kind of change.
 pub(super) fn of_change(change: &ChangeKind) -> FeatureLevel {
     match change {
+        ChangeKind::CreateView(_)
+        | ChangeKind::DropViews(_)
+        | ChangeKind::Kill(_)
+        | ChangeKind::History(_)
+        | ChangeKind::Rules(_) => FeatureLevel::V2,
         ChangeKind::RecordEvent(_) | ChangeKind::StartRollout(_) | ChangeKind::StepRollout(_) => FeatureLevel::V3,
         ChangeKind::CreateCollector(_) | ChangeKind::DropCollector(_) => FeatureLevel::V4,
         ChangeKind::Prune(_)
@@ -58,7 +63,6 @@ pub(super) fn of_change(change: &ChangeKind) -> FeatureLevel {
         | ChangeKind::SetTableKeys(_)
         | ChangeKind::ReserveTable(_)
         | ChangeKind::SetPace(_) => FeatureLevel::V5,
-        _ => FeatureLevel::V2,
     }
 }
 

@@ -1,14 +1,14 @@
 //! Tests of the hold after a restore. They are not recorded, because a hold has no log entry.
 
-use unum_proto::model::{ChangeId, FeatureLevel};
+use unum_proto::model::ChangeId;
 use unum_proto::stored::RolloutAction::Resume;
 
 use super::config::{set, step};
 use super::recorder::Recorder;
 use super::rollouts::{start, steps};
 use super::transactions::{accept, enforce, progress, publish, setting};
+use crate::State;
 use crate::config::ConfigStep;
-use crate::{Command, State};
 
 fn newest() -> Recorder {
     let mut log = Recorder::default();
@@ -66,13 +66,4 @@ fn rollout_is_paused_until_it_is_resumed() {
     assert!(log.state.rollout(id).unwrap().is_paused && log.state.is_target_held(id, &setting("a")));
     steps(log, id, &[Resume]);
     assert!(!log.state.rollout(id).unwrap().is_paused && !log.state.is_change_held(id));
-}
-
-#[test]
-fn state_below_level_4_is_left_unchanged() {
-    let log = &mut Recorder::default();
-    log.apply(Command::SetLevel { at_us: 0, level: FeatureLevel::V2 });
-    publish(log, "a", "10", None);
-    let (open, hash) = (set(log, &["a"], "k", "20"), log.state.hash());
-    assert_eq!((restore(log), log.state.hash()), (vec![open], hash));
 }

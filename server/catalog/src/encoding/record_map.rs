@@ -1,4 +1,4 @@
-//! The kinds of records from feature level 5 on. `Record` and `RecordKey` are released, and cannot gain variants.
+//! The kinds of records from feature level 5 on.
 //!
 //! A key is the kind's letter, `/` and postcard. A value is a version byte and protobuf.
 

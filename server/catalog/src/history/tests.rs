@@ -234,9 +234,7 @@ fn invalid_changes_are_rejected() {
 fn history_changes_check_the_feature_level_and_user_privileges() {
     let mut old = Catalog { state: State::default(), now_us: 0 };
     for command in [old.command(retention(1)), Command::StepHistory { at_us: 0, step: Step::SampleAfter(0) }] {
-        assert!(
-            matches!(old.apply(command), Outcome::Illegal(why) if why.contains("history requires feature level 2"))
-        );
+        assert!(matches!(old.apply(command), Outcome::Illegal(why) if why.contains("requires feature level 2")));
     }
     assert_eq!(old.state.hash(), 0);
 

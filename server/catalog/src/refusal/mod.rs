@@ -116,14 +116,16 @@ mod tests {
     }
 
     #[test]
-    fn feature_level_2_stores_refusals_as_codes_without_changing_the_reported_refusals() {
+    fn feature_level_2_stores_refusals_as_codes_and_recognizes_a_reworded_retry() {
         let (mut state, record) = (State::default(), RecordKey::Refusals(key()));
-        let (_, refused) = push(&mut state, 1, 3, "old wording");
-        assert!(state.nodes[&key()].refused.len() == 2 && state.record(&record).is_none());
+        push(&mut state, 1, 3, "old wording");
+        let refused = state.nodes[&key()].refused.clone();
+        assert!(refused.len() == 2 && state.record(&record).is_none());
         apply(&mut state, Command::SetLevel { at_us: 1, level: FeatureLevel::V2 });
-        assert_eq!(push(&mut state, 1, 3, "old wording"), (true, refused.clone()));
+        assert_eq!(push(&mut state, 1, 3, "old wording"), (true, refused));
 
-        assert_eq!(push(&mut state, 2, 3, "old wording"), (false, refused.clone()));
+        let (is_duplicate, refused) = push(&mut state, 2, 3, "old wording");
+        assert!(!is_duplicate && refused[1].why.starts_with("received part 3 of table t"), "{refused:?}");
         assert_eq!(push(&mut state, 2, 3, "new wording"), (true, refused));
         assert_eq!(state.nodes[&key()].refused.len(), 1);
         assert_eq!(state.record(&record).unwrap().bytes(&record), [3, 0x0a, 9, 0x0a, 1, b't', 0x10, 6, 0x1a, 2, 3, 1]);

@@ -320,7 +320,7 @@ mod tests {
 
         let (committed, has_committed) = std::sync::mpsc::channel();
         thread.handle().spawn(async move {
-            let proposal = Proposal::silences(0, Vec::new());
+            let proposal = Proposal::set_level(0, unum_proto::model::FeatureLevel::V2);
             while group.propose(&proposal).await.is_err() {
                 tokio::time::sleep(ms(10)).await;
             }

@@ -37,13 +37,14 @@ use crate::service::{query, watch};
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// Prefixes of the messages with which tonic reports an undecodable request as INTERNAL.
-const DECODE_ERRORS: [&str; 6] = [
+const DECODE_ERRORS: [&str; 7] = [
     "failed to decode Protobuf message",
     "protocol error",
     "h2 protocol error",
     "Error decompressing",
     "Unexpected EOF decoding stream",
     "Missing request message",
+    "More than one request message",
 ];
 
 fn is_decode_error(status: &Status) -> bool {

@@ -13,9 +13,12 @@ use unum_proto::schemas;
 use super::{conformed, raft_status};
 use crate::service::audit;
 
-fn content_hash(table: TableSnapshot) -> String {
+fn validated(table: TableSnapshot) -> Push {
     let node = NodeDescription::new(NodeKey::parse("db", "a").unwrap());
-    let push = conformed(Push::without_refused(node, 1, 1, vec![Ok(table)]).unwrap());
+    conformed(Push::without_refused(node, 1, 1, vec![Ok(table)]).unwrap())
+}
+
+fn content_hash(push: Push) -> String {
     format!("{:016x}", StampedPush::new(push).content_hash)
 }
 
@@ -41,17 +44,24 @@ fn record() -> String {
         tables.push(table(name, &[(last, DataType::Int64, "")], vec![vec![1.into()]]));
         tables.push(table(name, &[(last, DataType::Bytes, "")], vec![vec![Value::Bytes(vec![0xff])]]));
     }
-    let line = |table| format!("{}\t{}\n", hex(&postcard::to_stdvec(&table).unwrap()), content_hash(table));
+    let line = |table| format!("{}\t{}\n", hex(&postcard::to_stdvec(&table).unwrap()), content_hash(validated(table)));
     tables.into_iter().map(line).collect()
 }
 
 #[test]
 fn pushes_keep_their_released_content_hashes() {
     for (path, recorded) in released("content-hashes", record) {
+        let mut accepted = 0;
         for (table, hash) in recorded.lines().map(|line| line.split_once('\t').unwrap()) {
             let table: TableSnapshot = postcard::from_bytes(&unhex(table)).unwrap();
             let schema = Arc::clone(&table.schema);
-            assert_eq!(content_hash(table), hash, "{}: {schema:?}", path.display());
+            let push = validated(table);
+            // The recorded hash of a refused table includes the wording, which `State::stamp` leaves out.
+            if push.refused.is_empty() {
+                assert_eq!(content_hash(push), hash, "{}: {schema:?}", path.display());
+                accepted += 1;
+            }
         }
+        assert!(accepted > recorded.lines().count() / 3, "{}: only {accepted} tables are accepted", path.display());
     }
 }

@@ -22,13 +22,14 @@ pub(crate) struct Floor {
     group: Group,
     /// Set on the replica that bootstrapped the cluster, which has asked the initial members for their levels.
     initial_level: Option<FeatureLevel>,
-    refusal: watch::Sender<Option<Invalid>>,
+    /// Set once the level is reached or refused.
+    outcome: watch::Sender<Option<Result<(), Invalid>>>,
 }
 
 impl Floor {
     pub(crate) fn new(group: Group, initial_level: Option<FeatureLevel>) -> Self {
         let initial_level = initial_level.filter(|level| *level >= FeatureLevel::FLOOR);
-        Self { group, initial_level, refusal: watch::Sender::new(None) }
+        Self { group, initial_level, outcome: watch::Sender::new(None) }
     }
 
     /// Whether the data directory has an earlier release's state. A new one is at revision 0.
@@ -46,21 +47,22 @@ impl Floor {
 
     /// Raises the level, and then waits as long as the replica runs.
     pub(crate) async fn run(self) {
+        self.outcome.send_replace(Some(self.raise().await));
+        std::future::pending().await
+    }
+
+    async fn raise(&self) -> Result<(), Invalid> {
         let target = self.initial_level.unwrap_or(FeatureLevel::FLOOR);
         while self.group.state_reader().newest().level() < target {
             match self.try_raise(target).await {
-                Ok(Ok(())) => {}
-                Ok(Err(refusal)) => {
-                    self.refusal.send_replace(Some(refusal));
-                    break;
-                }
+                Ok(outcome) => return outcome,
                 Err(error) => {
                     tracing::debug!(%error, "cannot raise the feature level yet");
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
             }
         }
-        std::future::pending().await
+        Ok(())
     }
 
     async fn try_raise(&self, target: FeatureLevel) -> Result<Result<(), Invalid>, ProposeError> {
@@ -79,11 +81,18 @@ impl Floor {
         raise_to(&self.group, target).await.map(Ok)
     }
 
+    async fn outcome(&self) -> Result<(), Invalid> {
+        let mut outcomes = self.outcome.subscribe();
+        let outcome = outcomes.wait_for(Option::is_some).await.ok().and_then(|outcome| outcome.clone());
+        outcome.expect("the sender is alive")
+    }
+
     /// Waits until the raise is refused. The replica must then exit.
     pub(crate) async fn refusal(&self) -> Invalid {
-        let mut refusals = self.refusal.subscribe();
-        let refusal = refusals.wait_for(Option::is_some).await.ok().and_then(|refusal| refusal.clone());
-        refusal.expect("the sender is alive")
+        match self.outcome().await {
+            Ok(()) => std::future::pending().await,
+            Err(refusal) => refusal,
+        }
     }
 
     /// Waits for a raise that is due now, so that the first clients need not retry. It gives up after a while, because
@@ -93,8 +102,7 @@ impl Floor {
             return Ok(());
         }
         tokio::select! {
-            () = self.group.wait_for_floor() => {}
-            refusal = self.refusal() => return Err(refusal),
+            outcome = self.outcome() => return outcome,
             () = tokio::time::sleep(SERVE_DELAY_MAX) => {
                 tracing::warn!("the feature level is not raised yet; this replica accepts no change until a quorum runs");
             }

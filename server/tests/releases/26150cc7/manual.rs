@@ -48,7 +48,7 @@ pub(crate) async fn with_authentication(endpoints: &str, web_1: &Path, root: &Pa
     by_certificate.push_now().await?;
     by_password.push_now().await?;
     assert_eq!(by_certificate.status().certificate_error, None);
-    assert_eq!(admin.query("SELECT id FROM nodes").await?.row_count(), 2);
+    assert_eq!(admin.query("SELECT id FROM nodes WHERE node_type = 'web'").await?.row_count(), 2);
 
     let node = builder().certificates(Some(Certificates::read(web_1)?)).connect().await?;
     let renewing = tokio::time::timeout(Duration::from_millis(100), unum_client::keep_renewed(web_1, &node)).await;
@@ -121,7 +121,7 @@ async fn tables(endpoints: &str, client: &Client) -> Outcome {
     assert_eq!((row.get::<Option<f64>>("size")?, row.get::<u64>("requests")?), (Some(4.0), 3));
 
     tokio::task::block_in_place(|| node.stop());
-    assert_eq!(client.query("SELECT id FROM nodes").await?.row_count(), 0);
+    assert_eq!(client.query("SELECT name FROM cluster_queues").await?.row_count(), 0);
     Ok(())
 }
 
