@@ -20,6 +20,7 @@ mod diagnostics;
 mod disk_use;
 mod dns;
 mod doctor;
+mod encodings;
 mod enrollment;
 mod events;
 mod external_ca;
