@@ -199,13 +199,9 @@ impl Upgrade {
         let replicas: Vec<_> = cluster.members.iter().map(|member| (member.id, member.addr.clone())).collect();
         let traffic = Traffic::start(&replicas, user(&cluster).await?.as_ref(), WORKLOAD, seed)?;
         let mut this = Self { cluster, previous, traffic, agents: Vec::new(), round: 0 };
-        // Create `journal` as append-only, so that `apply` rejects the agents' snapshots and stores the reason.
-        let rows = this.cluster.dir().join("journal.csv");
-        std::fs::write(&rows, "n\n1\n")?;
-        this.unum(
-            Version::Old,
-            &["push", "--node-type=file", "--id=a", "--table=journal", "--append", "--file", &rows.to_string_lossy()],
-        )?;
+        // The agents push a table of the same name, so `apply` rejects it and stores the reason.
+        let collector = "CREATE COLLECTOR journal ON TYPE agent EVERY '1m' AS 'SELECT 1 AS n'";
+        this.unum(Version::Old, &["sql", "-e", collector])?;
         for (id, version) in [("old", Version::Old), ("new", Version::New)] {
             let file = this.cluster.dir().join(format!("{id}.toml"));
             std::fs::write(&file, "round = 0\n")?;
@@ -227,7 +223,6 @@ impl Upgrade {
     }
 
     async fn roll_forward_back_and_forward(mut self) -> anyhow::Result<()> {
-        self.unum(Version::Old, &["sql", "-e", "CREATE COLLECTOR c ON TYPE agent EVERY '1m' AS 'SELECT 1 AS n'"])?;
         // In each pass, the first replica gets a snapshot from a leader of the other version.
         for version in [Version::New, Version::Old, Version::New] {
             for id in [3, 2, 1] {
@@ -327,7 +322,8 @@ impl Upgrade {
         self.unum(Version::Old, &["sql", "-e", &format!("SET CONFIG agent round = {} WAIT 30s", self.round)])?;
         self.until_both_agents("cluster_config", &format!("value = '{}'", self.round)).await?;
         self.until_both_agents("cluster_load", &format!("revision > {revision}")).await?;
-        self.until_both_agents("cluster_agents", &format!("message LIKE '%append%' AND revision > {revision}")).await?;
+        self.until_both_agents("cluster_agents", &format!("message LIKE '%collector%' AND revision > {revision}"))
+            .await?;
         self.verify_history().await
     }
 
