@@ -177,6 +177,7 @@ async fn measure(cluster: &Cluster, queries: &[String], duration: Duration) -> a
     // Resets the kernel's high-water mark.
     std::fs::write(format!("/proc/{process}/clear_refs"), "5")?;
     let (before_mib, started) = (status_mib(process, "VmRSS:")?, Instant::now());
+    let code_mib = status_mib(process, "RssFile:")?;
     let (stop_heavy, stop_point) = (AtomicBool::new(false), AtomicBool::new(false));
     let heavy =
         async { repeat(&ann, &queries, &stop_heavy).await.inspect(|_| stop_point.store(true, Ordering::Relaxed)) };
@@ -187,7 +188,10 @@ async fn measure(cluster: &Cluster, queries: &[String], duration: Duration) -> a
         status
     };
     let (heavy, point, rule_status) = tokio::try_join!(heavy, repeat(&bob, &POINT_QUERIES, &stop_point), rule)?;
-    Ok(Measurement { before_mib, peak_mib: status_mib(process, "VmHWM:")?, heavy, point, rule_status })
+
+    // The first queries also load the pages of their code, of which a debug build has many.
+    let loaded_mib = status_mib(process, "RssFile:")?.saturating_sub(code_mib);
+    Ok(Measurement { before_mib, peak_mib: status_mib(process, "VmHWM:")? - loaded_mib, heavy, point, rule_status })
 }
 
 #[tokio::test(flavor = "multi_thread")]
