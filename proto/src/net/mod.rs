@@ -1,8 +1,6 @@
 //! Networking for gRPC on clients and replicas: outbound connections, DNS resolution and write coalescing.
 
 pub mod connector;
-#[cfg(feature = "full")]
-#[doc(hidden)]
 pub mod diagnostic;
 pub mod error_number;
 pub mod resolver;

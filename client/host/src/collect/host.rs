@@ -228,6 +228,7 @@ impl HostCollector {
 ///
 /// # Errors
 /// Fails if the reported values exceed the table limits.
+#[cfg(feature = "full")]
 pub fn info_of_program(
     node: &NodeDescription,
     host: Option<&TableSnapshot>,
@@ -268,6 +269,7 @@ pub(super) fn with_program(
 }
 
 /// The row for an unreadable host: its identity, without measurements.
+#[cfg(feature = "full")]
 pub(super) fn unread(node: &NodeDescription, started_at_us: i64) -> Row {
     row(&HostSample { measures: Measures::default(), seconds: 0.0, started_at_us }, node)
 }
