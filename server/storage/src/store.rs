@@ -23,10 +23,6 @@ const QUEUED_WRITES_MAX: usize = 256;
 /// Maximum writes per group commit.
 const WRITES_PER_SYNC_MAX: usize = 64;
 
-/// Unsynced bytes after which a round syncs although no write asked for it: half of a sled segment. sled reuses a segment without
-/// flushing the drive's cache, so a long unsynced run could overwrite the only durable copy of a relocated page.
-const UNSYNCED_BYTES_MAX: usize = 256 * 1024;
-
 /// The minimum size of a defragmentation step. Steps run between group commits and delay queued writes.
 const COPIED_BYTES: usize = 64 * 1024;
 
@@ -238,7 +234,7 @@ fn log_failure(result: Result<(), Error>) {
 fn run(engine: &dyn Engine, mut jobs: mpsc::Receiver<Job>, shared: &Shared) {
     let mut failed: Option<Error> = None;
     let mut pending = Vec::with_capacity(WRITES_PER_SYNC_MAX);
-    let (mut is_defragmenting, mut written_bytes, mut unsynced_bytes) = (false, 0, 0);
+    let (mut is_defragmenting, mut written_bytes) = (false, 0);
     while next(&mut jobs, &mut pending, !is_defragmenting || failed.is_some()) {
         if failed.is_none() {
             match shared.write_anew(engine, written_bytes) {
@@ -249,7 +245,7 @@ fn run(engine: &dyn Engine, mut jobs: mpsc::Receiver<Job>, shared: &Shared) {
         shared.pace.begin();
         let mut completions = Vec::with_capacity(pending.len());
         let part_size = shared.format.part_size();
-        let mut round = Round { engine, part_size, unsynced: false, mark: None, bytes: 0, unsynced_bytes };
+        let mut round = Round { engine, part_size, unsynced: false, mark: None, bytes: 0 };
         let started = Instant::now();
         for Job { tree, batch, durability, done } in pending.drain(..) {
             if failed.is_none() {
@@ -269,7 +265,7 @@ fn run(engine: &dyn Engine, mut jobs: mpsc::Receiver<Job>, shared: &Shared) {
         for done in completions {
             done(failed.clone().map_or(Ok(()), Err));
         }
-        (written_bytes, unsynced_bytes) = (round.bytes, round.unsynced_bytes);
+        written_bytes = round.bytes;
         if failed.is_some() {
             // Fail the callers waiting for defragmentation, which can no longer finish.
             shared.defrag_waiters().clear();
@@ -311,8 +307,6 @@ struct Round<'a> {
     mark: Option<Vec<u8>>,
     /// Bytes written in this round.
     bytes: usize,
-    /// Bytes written or freed since the last sync, including in earlier rounds.
-    unsynced_bytes: usize,
 }
 
 impl Round<'_> {
@@ -337,16 +331,12 @@ impl Round<'_> {
             return Ok(());
         }
         self.bytes += writes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Vec::len)).sum::<usize>();
-        // The size of a removed value is unknown; assume the largest.
-        let largest = self.part_size.payload_bytes();
-        self.unsynced_bytes += writes.iter().map(|(_, value)| value.as_ref().map_or(largest, Vec::len)).sum::<usize>();
         self.engine.write(tree, writes)
     }
 
     fn finish(&mut self) -> Result<(), Error> {
-        if self.unsynced || self.unsynced_bytes >= UNSYNCED_BYTES_MAX {
+        if self.unsynced {
             self.engine.sync()?;
-            self.unsynced_bytes = 0;
         }
         match &self.mark {
             Some(mark) => self.engine.set_high_water(mark, false),
@@ -456,21 +446,5 @@ mod tests {
             batch.put(b"x".to_vec(), vec![round; 9_000]);
             store.write_as(Tree::Meta, batch, Durability::Synced).await.unwrap();
         }
-    }
-
-    #[test]
-    fn unsynced_writes_and_removals_are_bounded() {
-        let engine = MemoryEngine::default();
-        let part_size = PartSize::Small;
-        let mut round = Round { engine: &engine, part_size, unsynced: false, mark: None, bytes: 0, unsynced_bytes: 0 };
-        let mut syncs = |change: &dyn Fn(&mut Batch)| {
-            let mut batch = Batch::default();
-            change(&mut batch);
-            round.write(Tree::Catalog, batch, Durability::Later).unwrap();
-            round.finish().unwrap();
-            round.unsynced_bytes == 0
-        };
-        assert_eq!([1, 2, 3].map(|key| syncs(&|batch| batch.put(vec![key], vec![0; 100_000]))), [false, false, true]);
-        assert_eq!([1, 2, 3].map(|key| syncs(&|batch| batch.remove(vec![key]))), [false, false, true]);
     }
 }

@@ -5,8 +5,6 @@ use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use unum_common::fault_injection::{Bug, planted};
-
 use super::spacers;
 use crate::engine::{Error, Pairs, Tree, Write};
 
@@ -32,7 +30,7 @@ pub(super) struct SledDb {
     pub dir: PathBuf,
     trees: [sled::Tree; 3],
     db: sled::Db,
-    /// sled's log file, opened again for [`File::sync_data`].
+    /// sled's log file, opened again to wait for its lock.
     file: File,
 }
 
@@ -44,6 +42,8 @@ impl SledDb {
         let (db, trees) = open_or_set_snapshots_aside(&dir)?;
         let path = dir.join(DB_FILE);
         let file = File::open(&path).map_err(|e| io(&path, &e))?;
+        // A process that was killed can have left writes that it never synced.
+        file.sync_data().map_err(|e| io(&path, &e))?;
         let opened = Self { dir, trees, db, file };
         opened.sync()?;
         // Sync the directory entries too, or a power loss could lose a new file.
@@ -113,11 +113,7 @@ impl SledDb {
     }
 
     pub(super) fn sync(&self) -> Result<(), Error> {
-        self.db.flush().map_err(from_sled)?;
-        if planted(Bug::AckBeforeSync) {
-            return Ok(());
-        }
-        self.file.sync_data().map_err(|e| Error::Io(format!("sync of {DB_FILE}: {e}")))
+        self.db.flush().map(drop).map_err(from_sled)
     }
 
     /// Closes and deletes the database. Waits for sled's threads, which may write until they release the lock.

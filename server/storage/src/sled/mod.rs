@@ -1,7 +1,7 @@
 //! The storage engine on sled 0.34.
 //!
-//! sled's `flush` is not durable on Linux, so it is followed by `sync_data` on sled's file. The background flusher is
-//! disabled, and `flush_async` is never called. See `docs/design/storage.md` for the reasons.
+//! On Linux, sled's writes are durable only with `unum_durable_sync`. The background flusher is disabled, and
+//! `flush_async` is never called. See `docs/design/storage.md` for the reasons.
 //!
 //! Without the flusher, sled only truncates free segments at the end of its file. The store is therefore periodically
 //! copied to a new directory (`defrag`), which then becomes the active one (`current`).
@@ -19,6 +19,8 @@ use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
 use unum_common::disk;
 use unum_common::fault_injection::{Bug, planted};
+// Nothing names its function, so the crate would not be linked otherwise.
+use unum_durable_sync as _;
 
 use self::db::{SledDb, from_sled, sync_dir};
 use self::defrag::Defragmenter;

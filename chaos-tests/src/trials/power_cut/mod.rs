@@ -4,6 +4,8 @@
 //! the processes, copies the images and restarts from the copies. This discards unflushed pages and uncommitted journal
 //! transactions.
 
+mod reordering;
+
 use std::time::Duration;
 
 use super::trial::{Trial, cannot_run, case};
@@ -19,6 +21,8 @@ pub(super) const TRIAL: Trial = Trial {
     about: "acknowledged writes survive power loss (root)",
     cases: &[
         case!(Gate 120 three_cuts_of_one_voter),
+        case!(Area 180 some_images_with_reordered_writes),
+        case!(Manual 1800 a_thousand_images_with_reordered_writes),
         case!(Manual 900 one_voter_loses_power),
         case!(Manual 900 all_voters_lose_power),
     ],
@@ -77,4 +81,12 @@ async fn one_voter_loses_power(_: u64) -> anyhow::Result<()> {
 
 async fn all_voters_lose_power(_: u64) -> anyhow::Result<()> {
     cuts(3, 10).await
+}
+
+async fn some_images_with_reordered_writes(seed: u64) -> anyhow::Result<()> {
+    reordering::check_images(seed, 50).await
+}
+
+async fn a_thousand_images_with_reordered_writes(seed: u64) -> anyhow::Result<()> {
+    reordering::check_images(seed, 1000).await
 }
