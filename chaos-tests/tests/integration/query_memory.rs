@@ -49,7 +49,9 @@ const POINT_QUERIES: [&str; 3] = [
 ];
 
 async fn start(setup: Setup) -> anyhow::Result<Cluster> {
-    let mut cluster = Cluster::prepare_with(setup)?;
+    // These tests measure what queries hold. How much freed memory the allocator's delay adds depends on timing.
+    let env = vec![("MIMALLOC_PURGE_DELAY".to_owned(), "0".to_owned())];
+    let mut cluster = Cluster::prepare_with(Setup { env, ..setup })?;
     if let Ok(program) = std::env::var("UNUM_MEASURED_UNUMD") {
         cluster.set_program(&program);
     }
