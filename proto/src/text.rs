@@ -32,6 +32,9 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Invalid> {
         if encoding != UTF_8 {
             return Invalid::new("the text has the byte order mark of UTF-16, but is not UTF-16", "save it as UTF-8");
         }
+        if bytes.contains(&0) {
+            return Invalid::new("the input is binary, not text", "check that it is the right file");
+        }
         let valid = &bytes[..Encoding::utf8_valid_up_to(bytes)];
         let line = valid.split(|byte| *byte == b'\n').count();
         Invalid::new(
@@ -86,6 +89,7 @@ mod tests {
             (b"\0a\0\xe4", "UTF-16 without a byte order mark"),
             (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
             (b"\xfe\xff\0a\0", "is not UTF-16"),
+            (b"\x89PNG\r\n\x1a\n\0\0\0\r", "is binary"),
         ] {
             let error = decode(bytes).unwrap_err().to_string();
             assert!(error.contains(cause), "{bytes:?}: {error}");

@@ -20,7 +20,10 @@ pub(super) fn prepare<'a>(bytes: &'a [u8], converts_cr: bool, report: &mut Repor
         let remedy = format!("decompress it first with `{command}`{spreadsheet}");
         return Err(Invalid::new(format!("the input is {kind}-compressed"), remedy));
     }
-    let text = unum_proto::text::decode(bytes).map_err(|invalid| explain_binary(bytes).unwrap_or(invalid))?;
+    let text = unum_proto::text::decode(bytes).map_err(|invalid| match FileKind::of(bytes) {
+        Some(kind @ (FileKind::Backup | FileKind::Tar)) => kind.advice(),
+        _ => invalid,
+    })?;
     // Classic Mac OS ends lines with CR, and Excel for Mac still offers that format. An editor may have added a last LF.
     let content = text.trim_end_matches(['\r', '\n']);
     let is_cr = !content.contains('\n') && (content.contains('\r') || text.ends_with('\r'));
@@ -69,20 +72,6 @@ pub(super) fn split_row_count(text: &str) -> (&str, Option<u64>) {
         Some(count) => (&trimmed[..trimmed.len() - last.len()], count.parse().ok()),
         None => (text, None),
     }
-}
-
-/// Explains input that is not text in any encoding. It has NUL bytes, but not beside its first character.
-fn explain_binary(bytes: &[u8]) -> Option<Invalid> {
-    let is_wide_text = bytes.iter().take(2).filter(|byte| **byte == 0).count() == 1 || bytes.starts_with(b"\xff\xfe");
-    if is_wide_text || !bytes.contains(&0) {
-        return None;
-    }
-    Some(match FileKind::of(bytes) {
-        Some(FileKind::Dump) | None => {
-            Invalid::new("the input is binary, not UTF-8 text", "export its rows as CSV or JSON")
-        }
-        Some(kind) => kind.advice(),
-    })
 }
 
 /// Removes complete ANSI control sequences (ECMA-48, section 5.4), as in colored output. A truncated one is kept, so that

@@ -75,12 +75,6 @@ struct Destination {
     bytes: u64,
 }
 
-#[expect(clippy::disallowed_methods, reason = "the HTTP client panics without it, and this is Unum's own program")]
-fn install_tls_provider() {
-    // This fails only if a provider is already installed.
-    let _ = std::sync::Arc::unwrap_or_clone(unum_proto::pki::tls::provider()).install_default();
-}
-
 /// Reports an error with all of its causes, because an HTTP error's own text omits them.
 fn failed(name: &str, error: impl Into<Box<dyn std::error::Error>>) -> Error {
     let error = error.into();
@@ -108,7 +102,7 @@ impl Destination {
                 if bucket.is_empty() {
                     return Err(failed(&name, "the bucket is missing; write s3://BUCKET/PREFIX"));
                 }
-                install_tls_provider();
+                unum_proto::pki::tls::install_provider();
                 let retry = RetryConfig { max_retries: S3_RETRIES_MAX, ..RetryConfig::default() };
                 let bucket = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry).build();
                 let prefix = Path::parse(prefix).map_err(|error| failed(&name, error))?;

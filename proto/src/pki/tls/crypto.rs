@@ -1,7 +1,7 @@
 //! Selects the cryptography provider for TLS.
 //!
-//! The process-wide default belongs to the program, so Unum never installs one. It passes its provider to every rustls
-//! builder, because the others panic unless rustls was compiled with exactly one.
+//! The process-wide default belongs to the program, so the SDK never installs one. It passes its provider to every
+//! rustls builder, because the others panic unless rustls was compiled with exactly one.
 
 use std::sync::Arc;
 
@@ -21,6 +21,14 @@ pub fn provider() -> Arc<CryptoProvider> {
     // Prefer AES-128: brute force is infeasible for either key size, and it costs a fifth less than AES-256.
     provider.cipher_suites.sort_by_key(|suite| suite.suite() != rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
     Arc::new(provider)
+}
+
+/// Makes [`provider`] the process-wide default, without which reqwest panics. Only Unum's own programs may call it.
+#[cfg(any(feature = "aws-lc-rs", feature = "ring"))]
+#[expect(clippy::disallowed_methods, reason = "no library crate calls this")]
+pub fn install_provider() {
+    // This fails only if a provider is already installed.
+    let _ = Arc::unwrap_or_clone(provider()).install_default();
 }
 
 #[cfg(any(feature = "aws-lc-rs", feature = "ring"))]

@@ -33,7 +33,7 @@ use tokio_rustls::{Accept, TlsAcceptor, TlsConnector, client};
 pub use self::certificate::{Validity, certificates_in, fingerprint, holds, hosts_of, identity_of};
 use self::config::client_config;
 #[cfg(any(feature = "aws-lc-rs", feature = "ring"))]
-pub use self::crypto::provider;
+pub use self::crypto::{install_provider, provider};
 pub use self::directory::{CERTIFICATE_FILE, CLIENTS_AUTHORITY_FILE, KEY_FILE, REPLICAS_AUTHORITY_FILE};
 use self::directory::{Loaded, changed_at};
 pub use self::identity_map::{IDENTITIES_FILE, IdentityMap, PresentedCertificate};

@@ -58,17 +58,12 @@ impl State {
         self.replaced(removed.map(|record| record.part()), None);
     }
 
-    /// Computes a push's content hash. From level 2 on it ignores the wording of refusals, so that a leader of a later
-    /// version recognizes a retry.
+    /// Computes a push's content hash. It ignores the wording of refusals, so that a leader of a later version
+    /// recognizes a retry.
     pub fn stamp(&self, push: Push) -> StampedPush {
         let stamped = StampedPush::new(push);
         let push = &stamped.push;
-        let was_applied_at_level_1 = || {
-            self.nodes.get(&push.node.key).is_some_and(|node| {
-                (node.epoch, node.sequence, node.content_hash) == (push.epoch, push.sequence, stamped.content_hash)
-            })
-        };
-        if push.refused.is_empty() || !self.apply_rules().stores_refusals_as_codes() || was_applied_at_level_1() {
+        if push.refused.is_empty() || replay::refusals::hashes_wording(self, &stamped) {
             return stamped;
         }
         let mut push = stamped.push;

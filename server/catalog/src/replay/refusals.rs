@@ -3,6 +3,17 @@
 use unum_proto::stored::RefusalCode;
 
 use crate::refusal::wording;
+use crate::{StampedPush, State};
+
+/// Whether the content hash of `stamped` covers the wording of its refusals: at level 1, and for the retry of a push
+/// that was applied at that level.
+pub(crate) fn hashes_wording(state: &State, stamped: &StampedPush) -> bool {
+    let push = &stamped.push;
+    let is_retry = state.nodes.get(&push.node.key).is_some_and(|node| {
+        (node.epoch, node.sequence, node.content_hash) == (push.epoch, push.sequence, stamped.content_hash)
+    });
+    is_retry || !state.apply_rules().stores_refusals_as_codes()
+}
 
 /// Like [`wording::template`]. Codes that level 1 cannot produce have no text of their own here.
 pub(crate) fn template(code: RefusalCode) -> &'static str {

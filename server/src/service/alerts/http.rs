@@ -195,12 +195,6 @@ fn read_secret(key: &str, path: &Path) -> anyhow::Result<String> {
     read(path)
 }
 
-#[expect(clippy::disallowed_methods, reason = "the HTTP client panics without it, and this is Unum's own program")]
-fn install_tls_provider() {
-    // This fails only if a provider is already installed.
-    let _ = std::sync::Arc::unwrap_or_clone(unum_proto::pki::tls::provider()).install_default();
-}
-
 impl Endpoint {
     /// Builds a request to this endpoint. Blocks on file reads.
     fn request(&self, method: Method, query: &[(String, String)]) -> anyhow::Result<RequestBuilder> {
@@ -213,7 +207,7 @@ impl Endpoint {
             url.query_pairs_mut().append_pair(name, value);
         }
         let has_tls = url.scheme() == "https";
-        install_tls_provider();
+        unum_proto::pki::tls::install_provider();
         let mut client = reqwest::Client::builder()
             .timeout(REQUEST_TIMEOUT)
             .user_agent(concat!("unumd/", env!("CARGO_PKG_VERSION")))
