@@ -77,7 +77,8 @@ impl InMemoryReplica {
         let threads = Threads::new().expect("threads");
         let audit = AuditLog::new(None);
         let logs = (QueryRegistry::new(1.into(), options.tunables.query_log.clone()), audit.clone());
-        let own = LocalReplica { node: options.own_node(), would_take, go_together };
+        let own =
+            LocalReplica { node: options.own_node(), would_take, go_together, limits: options.tunables.limits.clone() };
         let query =
             QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads.clone(), history.clone());
         tokio::spawn(query.oversee());
@@ -85,7 +86,7 @@ impl InMemoryReplica {
         let enrolments = Arc::new(EnrolmentService::new(group.clone(), audit.clone(), None));
         let admin = AdminService::new(group.clone(), audit.clone());
         let config = ConfigService::new(group.clone());
-        let backups = BackupService::new(group.clone(), std::env::temp_dir(), history.clone());
+        let backups = BackupService::new(group.clone(), std::env::temp_dir(), history.clone(), false);
         let doorkeeper =
             Authenticator { certificates: None, revocations: Revocations::default(), log_ins: log_ins.clone() };
         let of_mysql = mysql::Services { queries: query.clone(), doorkeeper };

@@ -23,7 +23,7 @@ use crate::workload::{Traffic, Workload};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "upgrade",
-    about: "a rolling upgrade and a rollback under load",
+    about: "a rolling upgrade, rollback and finalization under load",
     cases: &[
         case!(Area 60 reworded_refusal_is_found),
         case!(Manual 600 rolling),
@@ -61,15 +61,15 @@ async fn reworded_refusal_is_found(_: u64) -> anyhow::Result<()> {
 }
 
 async fn rolling(seed: u64) -> anyhow::Result<()> {
-    Upgrade::start(at_the_floor(false).await?, seed).await?.roll_forward_back_and_forward().await
+    Upgrade::start(at_the_floor(false).await?, seed).await?.roll_forward_back_and_forward(seed).await
 }
 
 async fn rolling_with_tls(seed: u64) -> anyhow::Result<()> {
-    Upgrade::start(at_the_floor(true).await?, seed).await?.roll_forward_back_and_forward().await
+    Upgrade::start(at_the_floor(true).await?, seed).await?.roll_forward_back_and_forward(seed).await
 }
 
 async fn rolling_from_below_the_floor(seed: u64) -> anyhow::Result<()> {
-    Upgrade::start(below_the_floor().await?, seed).await?.roll_forward_back_and_forward().await
+    Upgrade::start(below_the_floor().await?, seed).await?.roll_forward_back_and_forward(seed).await
 }
 
 /// The seed selects the moment of the crash.
@@ -222,7 +222,7 @@ impl Upgrade {
         Ok(this)
     }
 
-    async fn roll_forward_back_and_forward(mut self) -> anyhow::Result<()> {
+    async fn roll_forward_back_and_forward(mut self, seed: u64) -> anyhow::Result<()> {
         // In each pass, the first replica gets a snapshot from a leader of the other version.
         for version in [Version::New, Version::Old, Version::New] {
             for id in [3, 2, 1] {
@@ -231,6 +231,7 @@ impl Upgrade {
                     continue;
                 }
                 self.verify_level(FeatureLevel::FLOOR).await?;
+                fails_with(self.unum(Version::New, &["upgrade", "finalize"]), "first upgrade replica")?;
                 for leader in [id, 1] {
                     self.cluster.make_leader(leader).await?;
                     self.verify_service().await.with_context(|| format!("{id} is {version:?}, {leader} leads"))?;
@@ -238,6 +239,10 @@ impl Upgrade {
             }
             self.verify_service().await?;
         }
+        self.finalize_with_a_crash(seed).await?;
+        self.verify_service().await?;
+        self.verify_old_binary_is_fenced().await?;
+        self.verify_service().await?;
         self.finish().await
     }
 
@@ -344,5 +349,50 @@ impl Upgrade {
         let is_complete = results[0].starts_with(&format!("{sample} samples"));
         ensure!(is_complete && results.iter().all(|one| *one == results[0]), "{BROKEN}: sample {sample}: {results:?}");
         Ok(())
+    }
+
+    /// Kills the leader while it finalizes. The seed selects the moment.
+    async fn finalize_with_a_crash(&mut self, seed: u64) -> anyhow::Result<()> {
+        let leader = self.cluster.leader(1).await?;
+        let client = self.cluster.client(leader)?.with_timeout(Duration::from_secs(3));
+        let started = std::time::Instant::now();
+        ensure!(client.upgrade_status().await?.feature_level == FeatureLevel::FLOOR, "finalized too early");
+        // Scale the delay by the duration of the `upgrade_status` probe above. Finalization repeats that probe, then
+        // runs a read barrier and a commit. With the longest delays, the leader is killed after the commit.
+        let delay = started.elapsed() * (1 << (seed % 8)) / 4;
+        let finalizing = tokio::spawn(async move { client.finalize_upgrade().await });
+        tokio::time::sleep(delay).await;
+        self.cluster.kill(leader)?;
+        let was_acknowledged = finalizing.await?.is_ok();
+        let level = self.cluster.client_of_all()?.upgrade_status().await?.feature_level;
+        print_line(&format!(
+            "killed the leader {delay:.0?} into finalizing: acknowledged {was_acknowledged}, level {level}"
+        ));
+        ensure!(!was_acknowledged || level == FeatureLevel::NEWEST, "{BROKEN}: the finalization was lost");
+        self.cluster.spawn(leader)?;
+        self.cluster.wait_until_answers(leader).await?;
+        self.unum(Version::New, &["upgrade", "finalize"])?;
+        let status = self.unum(Version::New, &["upgrade", "status"])?;
+        ensure!(status.contains("cluster feature level: 6"), "{status}");
+        Ok(())
+    }
+
+    /// The old binary neither opens a finalized directory nor becomes a voter, and it damages nothing by trying.
+    async fn verify_old_binary_is_fenced(&mut self) -> anyhow::Result<()> {
+        self.cluster.wait_until_answers(2).await?;
+        fails_with(self.replace(2, Version::Old).await, "format version 9")?;
+        self.restart(2, Version::New).await?;
+
+        self.install(Version::Old)?;
+        self.cluster.join(4)?;
+        let status = async || {
+            self.unum(Version::New, &["upgrade", "status"]).ok().filter(|text| text.contains("upgrade replica 4"))
+        };
+        until("the old learner is reported", status).await?;
+        fails_with(self.unum(Version::New, &["member", "promote", "4", "--force"]), "cannot be promoted")?;
+        self.replace(4, Version::New).await?;
+        until("the upgraded learner is promoted", async || self.unum(Version::New, &["member", "promote", "4"]).ok())
+            .await
+            .map(drop)
     }
 }

@@ -20,6 +20,8 @@ pub mod log_writer;
 mod loopback;
 #[cfg(feature = "full")]
 pub mod memory;
+#[cfg(feature = "full")]
+pub mod output_file;
 pub mod process;
 #[cfg(feature = "full")]
 #[doc(hidden)]

@@ -269,7 +269,7 @@ fn changed() -> String {
 
 /// Copies the old file's mode, owner and extended attributes, including ACLs and security labels.
 #[cfg(unix)]
-fn copy_metadata(new: &tempfile::NamedTempFile, old: &Path, metadata: &Metadata) -> std::io::Result<()> {
+pub(crate) fn copy_metadata(new: &tempfile::NamedTempFile, old: &Path, metadata: &Metadata) -> std::io::Result<()> {
     use std::os::unix::fs::MetadataExt;
     if metadata.nlink() > 1 {
         let names = metadata.nlink();
@@ -315,7 +315,7 @@ fn group_affects_access(_path: &Path, _mode: u32) -> bool {
 }
 
 #[cfg(not(unix))]
-fn copy_metadata(new: &tempfile::NamedTempFile, _old: &Path, metadata: &Metadata) -> std::io::Result<()> {
+pub(crate) fn copy_metadata(new: &tempfile::NamedTempFile, _old: &Path, metadata: &Metadata) -> std::io::Result<()> {
     new.as_file().set_permissions(metadata.permissions())
 }
 

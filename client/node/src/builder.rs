@@ -26,6 +26,9 @@ const TTL_INTERVALS: u32 = 3;
 /// The shortest TTL. It outlasts a leader election, and the wait for a hung provider.
 const TTL_MIN: Duration = Duration::from_secs(3);
 
+/// Long enough to ask the cluster, and then to read the settings file.
+const SETTINGS_WAIT_DEFAULT: Duration = Duration::from_secs(2);
+
 const STOP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 const STOP_TIMEOUT_MAX: Duration = Duration::from_secs(3600);
 
@@ -40,6 +43,7 @@ pub struct NodeBuilder {
     tables: Vec<Result<Table, Invalid>>,
     settings: Settings,
     settings_file: Option<PathBuf>,
+    settings_wait: Duration,
     labels: BTreeMap<String, String>,
     version: String,
     interval: Duration,
@@ -68,6 +72,7 @@ impl NodeBuilder {
             tables: Vec::new(),
             settings: Settings::default(),
             settings_file: None,
+            settings_wait: SETTINGS_WAIT_DEFAULT,
             labels: BTreeMap::new(),
             version: String::new(),
             interval: INTERVAL_DEFAULT,
@@ -155,8 +160,16 @@ impl NodeBuilder {
 
     /// Keeps the settings' last values in a file, for a start at which the cluster does not answer within a second.
     /// Secrets are left out. The directory must exist. A damaged file is logged and ignored.
+    ///
+    /// By default, the file is in `UNUM_STATE_DIR` or systemd's `STATE_DIRECTORY`, if the environment has either.
     pub fn settings_file(self, path: impl Into<PathBuf>) -> Self {
         Self { settings_file: Some(path.into()), ..self }
+    }
+
+    /// Sets the longest time that [`NodeBuilder::start`] waits for the cluster's settings. The default is 2 seconds.
+    /// With zero, the program runs with its defaults until they arrive.
+    pub fn settings_wait(self, settings_wait: Duration) -> Self {
+        Self { settings_wait, ..self }
     }
 
     /// Sets the time between pushes, from 100 milliseconds to an hour. The default is 5 seconds.
@@ -205,8 +218,8 @@ impl NodeBuilder {
         Self { stop_timeout, ..self }
     }
 
-    /// Starts the node's thread. This reads the certificate files, but neither resolves names nor waits for the
-    /// cluster.
+    /// Starts the node's thread. A node with settings then [waits](NodeBuilder::settings_wait) for their values, so
+    /// async code should call this through `spawn_blocking`. Any other node does not wait for the cluster.
     ///
     /// # Errors
     /// [`Error::Refused`] if an endpoint, name, row type, setting or option is invalid, a table has the name of a
@@ -242,6 +255,10 @@ impl NodeBuilder {
                 return Err(Invalid::new("password authentication requires TLS", remedy).into());
             }
         };
+        let (node_type, has_settings) = (node.key.node_type.to_string(), !settings.is_empty());
+        let default_file = || has_settings.then(|| SettingsFile::default_path(&node_type, &self.endpoints)).flatten();
+        let settings_file = self.settings_file.or_else(default_file).map(|path| SettingsFile { path, node_type });
+
         let mut client = Client::builder(self.endpoints)
             .option_names(OptionNames::OF_NODE)
             .timeout(REQUEST_TIMEOUT)
@@ -249,12 +266,11 @@ impl NodeBuilder {
         if let Some((user, password)) = self.login {
             client = client.password(user, password);
         }
-        let settings_file =
-            self.settings_file.map(|path| SettingsFile { path, node_type: node.key.node_type.to_string() });
         let options =
             Options { settings_file, client, certificates, node, interval, stop_timeout, removes_node, ignores_pace };
-        let has_settings = !settings.is_empty();
-        Ok(Node { has_settings, shared: runner::spawn(options, tables, settings)?, stop_timeout })
+        let node = Node { has_settings, shared: runner::spawn(options, tables, settings)?, stop_timeout };
+        node.wait_for_settings(self.settings_wait);
+        Ok(node)
     }
 }
 

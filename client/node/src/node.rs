@@ -71,7 +71,7 @@ impl Node {
     /// Blocks until the settings have the cluster's values, or for at most `timeout`, and returns their origin. It does
     /// not wait for the lease, which a crashed predecessor may still hold.
     ///
-    /// Call it before serving requests. [`NodeStatus::setting_errors`] lists the values that were not applied.
+    /// [`NodeBuilder::start`] has already waited briefly. [`NodeStatus::setting_errors`] lists the values that were not applied.
     pub fn wait_for_settings(&self, timeout: Duration) -> SettingsOrigin {
         self.shared.wait_for_settings(if self.has_settings { timeout } else { Duration::ZERO })
     }

@@ -15,11 +15,11 @@ use unum_sdk::{
     Certificates, Client, ClientBuilder, Error, NodeDescription, NodeKey, OwnInstance, Publisher, TableRefusal,
 };
 
+use crate::NodeStatus;
 use crate::settings::{Settings, SettingsFile};
 use crate::shared::{Shared, Urgency};
 use crate::status::is_outage;
 use crate::tables::{self, Declarations, Table};
-use crate::{NodeStatus, SettingsOrigin};
 
 const THREAD_NAME: &str = "unum-node";
 
@@ -195,7 +195,7 @@ impl Runner {
         if let Some(file) = self.options.settings_file.clone() {
             // Ask the cluster first. The file may have a value that crashes the program, and was rolled back since.
             let joined = timeout(FILE_DELAY, self.join()).await;
-            if self.shared.status().settings_origin != SettingsOrigin::Cluster {
+            if !self.shared.status().settings_origin.is_cluster() {
                 tracing::debug!(?joined, "reading the settings file");
                 self.settings.load_file(&file, &self.shared).await;
             }

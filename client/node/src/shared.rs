@@ -1,5 +1,6 @@
 //! The state that the program's threads share with the node's thread. Nothing blocks or logs while it is locked.
 
+use std::collections::BTreeSet;
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,8 @@ struct State {
     urgency: Urgency,
     /// The client of the current cluster. It is set before the program gets its node.
     client: Option<watch::Sender<Client>>,
+    /// The secrets that this process could not read at its start, and has not received since.
+    missing_secrets: BTreeSet<String>,
     wants_resubscription: bool,
     stop_deadline: Option<Instant>,
     has_ended: bool,
@@ -64,11 +67,18 @@ impl Shared {
     }
 
     pub(crate) fn set_settings_origin(&self, origin: SettingsOrigin) {
-        lock(&self.state).status.settings_origin = origin;
+        let mut state = lock(&self.state);
+        let is_incomplete = origin == SettingsOrigin::Cluster && !state.missing_secrets.is_empty();
+        state.status.settings_origin = if is_incomplete { SettingsOrigin::Incomplete } else { origin };
+        drop(state);
         self.changed.notify_all();
         if origin == SettingsOrigin::Cluster {
             self.settings_received.notify_one();
         }
+    }
+
+    pub(crate) fn set_missing_secrets(&self, keys: BTreeSet<String>) {
+        lock(&self.state).missing_secrets = keys;
     }
 
     pub(crate) async fn until_settings_received(&self) {
@@ -76,7 +86,7 @@ impl Shared {
     }
 
     pub(crate) fn wait_for_settings(&self, timeout: Duration) -> SettingsOrigin {
-        let waits = |state: &mut State| !state.has_ended && state.status.settings_origin != SettingsOrigin::Cluster;
+        let waits = |state: &mut State| !state.has_ended && !state.status.settings_origin.is_cluster();
         drop(self.changed.wait_timeout_while(lock(&self.state), timeout, waits));
         self.status().settings_origin
     }
@@ -87,7 +97,11 @@ impl Shared {
                 tracing::warn!(%key, %error, "cannot change a setting");
                 lock(&self.state).status.setting_errors.insert(key.to_owned(), error.to_owned())
             }
-            None => lock(&self.state).status.setting_errors.remove(key),
+            None => {
+                let mut state = lock(&self.state);
+                state.missing_secrets.remove(key);
+                state.status.setting_errors.remove(key)
+            }
         };
     }
 

@@ -25,10 +25,12 @@ pub enum Format {
     Table,
     /// One line per column.
     Vertical,
-    /// Comma-separated, with a header.
+    /// Comma-separated, with a header. Spreadsheet formulas are escaped.
     Csv,
-    /// CSV with spreadsheet formulas escaped.
+    /// CSV in which every string that starts like a formula is escaped.
     CsvSafe,
+    /// CSV in which formulas are not escaped.
+    CsvRaw,
     /// Tab-separated, with a header.
     Tsv,
     /// TSV without quotes, like mysql --batch.
@@ -76,7 +78,13 @@ pub(crate) fn write_rows(
         Format::Table => writeln!(out, "{}", aligned(result, presets::UTF8_FULL_CONDENSED, shown_there)?)?,
         Format::Vertical => vertical(result, out)?,
         Format::Markdown => writeln!(out, "{}", aligned(result, presets::ASCII_MARKDOWN, for_markdown)?)?,
-        Format::Csv | Format::CsvSafe | Format::Tsv | Format::TsvRaw | Format::Json | Format::Ndjson => {
+        Format::Csv
+        | Format::CsvSafe
+        | Format::CsvRaw
+        | Format::Tsv
+        | Format::TsvRaw
+        | Format::Json
+        | Format::Ndjson => {
             out.write_all(&machine_readable(result, format, is_first))?;
         }
     }
@@ -192,6 +200,7 @@ fn machine_readable(result: &QueryResult, format: Format, has_header: bool) -> V
     let syntax = match format {
         Format::Csv => Syntax::Csv,
         Format::CsvSafe => Syntax::CsvSafe,
+        Format::CsvRaw => Syntax::CsvRaw,
         Format::Tsv => Syntax::Tsv,
         Format::TsvRaw => Syntax::TsvRaw,
         _ => Syntax::Json,

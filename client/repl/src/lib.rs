@@ -45,8 +45,8 @@ use self::runner::{Flow, Runner};
 pub struct Script<'a> {
     /// How results are shown.
     pub format: Format,
-    /// Whether to stop at the first error.
-    pub bail: bool,
+    /// Whether to continue after an error.
+    pub force: bool,
     /// Where results go instead of standard output.
     pub output: Option<&'a Path>,
     /// The script's path, for error messages.
@@ -95,11 +95,11 @@ pub enum Verdict {
     },
 }
 
-/// Runs the statements and meta commands of `text` in order, writing results to `out`. By default, errors go to stderr
-/// and the script continues.
+/// Runs the statements and meta commands of `text` in order, writing results to `out`. With `force`, errors go to
+/// stderr and the script continues.
 ///
 /// # Errors
-/// Returns the error that stopped the script: the first one if `bail` is set, or a failure to reach any replica.
+/// Returns the error that stopped the script: the first one, or with `force` a failure to reach any replica.
 pub async fn run_script(
     client: &Client,
     text: &str,
@@ -108,7 +108,7 @@ pub async fn run_script(
 ) -> Result<Verdict, Error> {
     let mut runner = Runner::of_script(client, script.format, out);
     if let Some(path) = script.output {
-        runner.write_to(&path.to_string_lossy())?;
+        runner.write_to(path)?;
     }
     let mut verdict = Verdict::Done;
     let split::Split { parts, lines, .. } = split::split(text);
@@ -117,7 +117,7 @@ pub async fn run_script(
         match runner.run(part).await {
             Ok(Flow::Continue) => {}
             Ok(Flow::Quit) => break,
-            Err(error) if script.bail || matches!(error, Error::Unreachable { .. }) => {
+            Err(error) if !script.force || matches!(error, Error::Unreachable { .. }) => {
                 if let Some(place) = place {
                     // A failed write to stderr cannot be reported.
                     let _ = writeln!(std::io::stderr(), "{}", terminal::shown(&place.to_string()));
@@ -134,6 +134,9 @@ pub async fn run_script(
                 }
             }
         }
+    }
+    if verdict == Verdict::Done {
+        runner.finish()?;
     }
     Ok(verdict)
 }

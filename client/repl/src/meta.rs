@@ -47,7 +47,7 @@ pub(crate) const COMMANDS: &[(&str, &str)] = &[
     ("\\x", "toggle expanded display (one line per column)"),
     (
         "\\format NAME",
-        "set the format: table, vertical, csv, csv-safe, tsv, tsv-raw, json, ndjson or markdown (also .mode)",
+        "set the format: table, vertical, csv, csv-safe, csv-raw, tsv, tsv-raw, json, ndjson or markdown (also .mode)",
     ),
     ("\\timing [on|off]", "show or hide the query time (also .timer)"),
     ("\\watch [SECONDS]", "repeat the last statement until Ctrl-C (default: every 2 seconds)"),
@@ -99,7 +99,7 @@ const EQUIVALENTS: &[(&[&str], &str)] = &[
     (&["\\echo", ".print"], "SELECT 'text'"),
     (&["\\gx"], "\\G"),
     (&["\\a", "\\t", ".headers"], "\\format"),
-    (&["\\set"], "SET @name = value for a variable, or `unum sql --bail` for ON_ERROR_STOP"),
+    (&["\\set"], "SET @name = value for a variable; a script stops at its first error by default"),
     (&["\\password"], "ALTER USER CURRENT_USER IDENTIFIED BY 'password'"),
 ];
 

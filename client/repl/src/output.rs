@@ -1,7 +1,7 @@
 //! Row writers for CSV, TSV and JSON, shared by `unum sql` and the HTTP API.
 //!
-//! Except for raw TSV, the output reads back unchanged with `unum push`: fields are quoted wherever its parsers would
-//! otherwise trim them or take them for NULL or for a different delimiter.
+//! Except for raw TSV and escaped formulas, the output reads back unchanged with `unum push`: fields are quoted wherever
+//! its parsers would otherwise trim them or take them for NULL or for a different delimiter.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -26,10 +26,12 @@ pub enum Field<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Syntax {
-    /// RFC 4180. NULL is an empty field, and the empty string is `""`.
+    /// RFC 4180. NULL is an empty field, and the empty string is `""`. Spreadsheet formulas are escaped.
     Csv,
-    /// CSV in which spreadsheet formulas and control characters are escaped.
+    /// CSV in which control characters are escaped too, and every string that starts like a formula.
     CsvSafe,
+    /// CSV in which formulas are not escaped.
+    CsvRaw,
     /// The escapes and `NULL` of `mysql --batch`, plus quotes around strings that would be ambiguous.
     Tsv,
     /// One object per row, without a separator between rows.
@@ -113,7 +115,7 @@ impl RowWriter {
                 }
                 (_, 0) => {}
                 (Syntax::Tsv | Syntax::TsvRaw, _) => padded.push(b'\t'),
-                (Syntax::Csv | Syntax::CsvSafe, _) => padded.push(b','),
+                (Syntax::Csv | Syntax::CsvSafe | Syntax::CsvRaw, _) => padded.push(b','),
             }
             let len = padded.len();
             padded.resize(len.max(SHORT_PREFIX_BYTES), 0);
@@ -192,7 +194,12 @@ impl RowWriter {
         }
         let (is_tsv, is_alone) = (self.syntax == Syntax::Tsv, self.prefixes.len() == 1);
         let mut text = if is_tsv || self.escapes_controls { escaped(text, self.syntax) } else { Cow::Borrowed(text) };
-        if self.syntax == Syntax::CsvSafe && text.starts_with(FORMULA_STARTS) {
+        let is_escaped = match self.syntax {
+            Syntax::Csv => is_formula(&text),
+            Syntax::CsvSafe => text.starts_with(FORMULA_STARTS),
+            _ => false,
+        };
+        if is_escaped {
             text = format!("'{text}").into();
         }
         let is_special = match is_tsv {
@@ -220,6 +227,13 @@ impl RowWriter {
 
 /// Characters with which a spreadsheet takes a cell for a formula.
 const FORMULA_STARTS: [char; 11] = ['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠'];
+
+/// Whether a spreadsheet would evaluate `text`, or could call a function or a program for it. `-v` and `+49 30` are harmless.
+fn is_formula(text: &str) -> bool {
+    // Spreadsheets skip these before they look for a formula.
+    let start = text.trim_start_matches(['\t', '\r', '\n']);
+    start.starts_with(['=', '＝']) || (start.starts_with(FORMULA_STARTS) && start.contains(['(', ')', '|', '!']))
+}
 
 /// Replaces control characters with backslash escapes. CSV keeps its tabs, line breaks and ordinary backslashes.
 fn escaped(text: &str, syntax: Syntax) -> Cow<'_, str> {

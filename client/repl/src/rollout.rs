@@ -26,7 +26,7 @@ pub(crate) fn is_change(sql: &str) -> bool {
     has_word(sql, &["SET", "CHANGE"]) && has_word(sql, &["CONFIG", "UPDATE", "RESUME", "ROLLBACK"])
 }
 
-/// Turns the warning of a failed change into an error.
+/// Turns the warning with which a replica of 0.5.0 reports a failed change into an error.
 pub(crate) fn take_failure(result: &mut QueryResult) -> Option<Error> {
     let position = result.diagnostics.iter().position(|warning| warning.code == DiagnosticCode::ChangeFailed)?;
     result.diagnostics.remove(position);

@@ -2,11 +2,12 @@
 //!
 //! The prompt and scripts share this code. The pager, the editor and `\watch` are interactive only.
 
-use std::fs::File;
 use std::io::{ErrorKind, Write};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use unum_host::file_kind::{self, FileKind};
+use unum_host::output_file::{OutputFile, Readers};
 use unum_proto::io_error;
 use unum_proto::model::Value;
 use unum_sdk::{Client, Error};
@@ -32,8 +33,10 @@ pub(crate) struct Runner<'a> {
     format: Format,
     expanded: bool,
     timing: bool,
-    /// Where results go instead of `out`.
-    file: Option<File>,
+    /// Where results go instead of `out`. It replaces its destination at the first result.
+    file: Option<OutputFile>,
+    /// The file of `-o`, where results go while there is no other. It replaces its destination when the script succeeds.
+    script_file: Option<OutputFile>,
     interactive: bool,
     pager: pager::Pager,
     last: Option<Statement>,
@@ -61,6 +64,7 @@ impl<'a> Runner<'a> {
             expanded: false,
             timing: true,
             file: None,
+            script_file: None,
             interactive: false,
             pager: pager::Pager::Off,
             last: None,
@@ -74,12 +78,15 @@ impl<'a> Runner<'a> {
         Self { interactive: true, pager: pager::Pager::from_environment(), ..Self::of_script(client, format, out) }
     }
 
-    /// Redirects all further results to a file.
-    pub(crate) fn write_to(&mut self, path: &str) -> Result<(), Error> {
-        self.file = Some(File::create(path).map_err(|e| {
-            Error::Refused(format!("the file {path} cannot be written: {}", io_error::explain_at(path, &e)))
-        })?);
+    /// Redirects the script's results to a file.
+    pub(crate) fn write_to(&mut self, path: &Path) -> Result<(), Error> {
+        self.script_file = Some(create(path)?);
         Ok(())
+    }
+
+    /// Completes the file of a script that has succeeded.
+    pub(crate) fn finish(&mut self) -> Result<(), Error> {
+        self.script_file.as_mut().map_or(Ok(()), OutputFile::commit).map_err(|error| unwritten(&error))
     }
 
     /// Runs one statement or meta command.
@@ -116,17 +123,18 @@ impl<'a> Runner<'a> {
         let mut text = Vec::new();
         format::write(&result, took, format, &mut text)
             .map_err(|e| Error::Refused(format!("the result cannot be shown: {e}")))?;
-        let written = match (&mut self.file, paged) {
-            (Some(file), _) => file.write_all(&text).and_then(|()| file.flush()),
-            (None, true) => self.pager.show(&text, self.out),
-            (None, false) => self.out.write_all(&text).and_then(|()| self.out.flush()),
+        let written = match (&mut self.file, &mut self.script_file) {
+            (Some(file), _) => file.write_all(&text).and_then(|()| file.commit()),
+            (None, Some(file)) => file.write_all(&text),
+            (None, None) if paged => self.pager.show(&text, self.out),
+            (None, None) => self.out.write_all(&text).and_then(|()| self.out.flush()),
         };
         result.warnings.extend(rollout::pending_advice(&statement.sql, &result));
         // In interactive mode, print warnings only for configuration changes: the footer shows the warning count, and
         // `SHOW WARNINGS` lists them. Scripts always print warnings.
         let is_quiet = self.interactive && !rollout::is_change(&statement.sql);
         let written = written.and_then(|()| if is_quiet { Ok(()) } else { warn(&result.warnings) });
-        written.map_err(|e| Error::Refused(format!("the result cannot be written: {}", io_error::explain(&e))))?;
+        written.map_err(|error| unwritten(&error))?;
         failure.map_or(Ok(()), Err)
     }
 
@@ -146,17 +154,16 @@ impl<'a> Runner<'a> {
         loop {
             let printed = printer.print(&changes.next().await?);
             let (text, warnings) = printed.map_err(|e| Error::Refused(format!("the result cannot be shown: {e}")))?;
-            let out: &mut dyn Write = match &mut self.file {
-                Some(file) => file,
-                None => &mut *self.out,
+            // A watch has no end to wait for.
+            let written = match self.file.as_mut().or(self.script_file.as_mut()) {
+                Some(file) => file.write_all(&text).and_then(|()| file.commit()),
+                None => self.out.write_all(&text).and_then(|()| self.out.flush()),
             };
-            match out.write_all(&text).and_then(|()| out.flush()).and_then(|()| warn(&warnings)) {
+            match written.and_then(|()| warn(&warnings)) {
                 Ok(()) => {}
                 // The reader has seen enough, as in `| head`.
                 Err(e) if e.kind() == ErrorKind::BrokenPipe => return Ok(()),
-                Err(e) => {
-                    return Err(Error::Refused(format!("the result cannot be written: {}", io_error::explain(&e))));
-                }
+                Err(error) => return Err(unwritten(&error)),
             }
         }
     }
@@ -181,7 +188,7 @@ impl<'a> Runner<'a> {
                 self.note(&format!("timing is {}", on_off(self.timing)))?;
             }
             Meta::Output(None) => self.file = None,
-            Meta::Output(Some(path)) => self.write_to(&path)?,
+            Meta::Output(Some(path)) => self.file = Some(create(path.as_ref())?),
             Meta::Read(path) => return self.read(&path).await,
             Meta::Status => self.status().await?,
             Meta::Help => self.print_line(&meta::help())?,
@@ -270,6 +277,16 @@ impl<'a> Runner<'a> {
         ];
         self.print_line(&lines.join("\n"))
     }
+}
+
+fn create(path: &Path) -> Result<OutputFile, Error> {
+    OutputFile::create(path, Readers::Usual).map_err(|error| {
+        Error::Refused(format!("the file {} cannot be written: {}", path.display(), io_error::explain_at(path, &error)))
+    })
+}
+
+fn unwritten(error: &std::io::Error) -> Error {
+    Error::Refused(format!("the result cannot be written: {}", io_error::explain(error)))
 }
 
 fn interactive_only(command: &str, remedy: &str) -> Error {

@@ -35,6 +35,9 @@ pub struct Header {
     /// Whether the cluster required authentication. If so, a restored cluster requires it by default.
     #[serde(default)]
     pub is_secured: bool,
+    /// Whether the replica's data directory was encrypted. If so, a restore requires a key. The backup is not encrypted.
+    #[serde(default)]
+    pub is_encrypted_at_rest: bool,
 }
 
 /// Extends the running CRC-32 `before` with `data`.
@@ -192,6 +195,7 @@ mod tests {
             nodes: 1,
             tables: 2,
             is_secured: true,
+            is_encrypted_at_rest: false,
         }
     }
 

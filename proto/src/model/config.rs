@@ -212,11 +212,7 @@ pub fn check_key(key: &str) -> Result<(), Invalid> {
 
 /// Checks a setting's value against the size limit. For a secret, the limit applies to the plaintext.
 pub fn check_value(key: &str, value: &ConfigValue) -> Result<(), Invalid> {
-    let bytes = match value {
-        ConfigValue::Plain(text) => text.len(),
-        ConfigValue::Sealed(sealed) => sealed.value_bytes(),
-    };
-    at_most(format_args!("the value of {key}"), bytes, CONFIG_VALUE_BYTES_MAX, "bytes")
+    at_most(format_args!("the value of {key}"), value.bytes(), CONFIG_VALUE_BYTES_MAX, "bytes")
 }
 
 /// The desired value of a setting. It is stored and sent as a string, in which a prefix marks a sealed value.
@@ -230,6 +226,14 @@ pub enum ConfigValue {
 }
 
 impl ConfigValue {
+    /// The length of the plaintext.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Plain(text) => text.len(),
+            Self::Sealed(sealed) => sealed.value_bytes(),
+        }
+    }
+
     /// The value, unless it is sealed.
     pub fn plain(&self) -> Option<&str> {
         match self {

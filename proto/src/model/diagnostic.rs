@@ -137,7 +137,8 @@ codes! {
         SchemaChanged "schema_changed" "The columns of a watched result changed.",
         OutcomeUnknown "outcome_unknown" "The change may have been applied. Check before repeating it.",
         Internal "internal" "A bug in Unum.",
-        ChangeFailed "change_failed" "The change that `WAIT` waited for failed. It is among the warnings of a result.",
+        ChangeFailed "change_failed" "The change that `WAIT` waited for failed.",
+        ChangePending "change_pending" "`WAIT` expired while a running node was still pending. The change continues.",
     }
     Warning {
         Other "other" "A warning without a code of its own.",

@@ -19,12 +19,14 @@ impl FeatureLevel {
     pub const V4: Self = Self(4);
     /// The level of version 0.5.0.
     pub const V5: Self = Self(5);
+    /// The level of version 0.6.0.
+    pub const V6: Self = Self(6);
     /// The lowest level at which this build's publishers push. A replica of the previous release can serve at it.
     pub const PUBLISHER_MIN: Self = Self::V4;
     /// The level of the previous release. A replica serves at no lower one, and raises a cluster to it by itself.
     pub const FLOOR: Self = Self::V5;
     /// The highest level that this build supports.
-    pub const NEWEST: Self = Self::V5;
+    pub const NEWEST: Self = Self::V6;
 
     /// The level with this number. 0, the value of an absent protobuf field, means level 1.
     pub fn new(number: u32) -> Self {

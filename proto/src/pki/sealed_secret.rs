@@ -1,4 +1,4 @@
-//! Secret configuration values, encrypted to one node's public key.
+//! Secret configuration values, encrypted to one public key.
 //!
 //! The scheme is HPKE (RFC 9180) in base mode, with X25519, HKDF-SHA256 and ChaCha20-Poly1305. A ciphertext is bound to
 //! one setting, so an attacker who can write to the catalog cannot make a node reveal a password as, for example, its
@@ -21,7 +21,7 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Invalid, NodeKey};
+use crate::model::{Invalid, NodeKey, NodeName};
 use crate::owner_only;
 
 /// The file in a node's certificate directory that holds its decryption key. The format is PKCS #8, as written by
@@ -48,7 +48,7 @@ type PublicKey = <X25519HkdfSha256 as Kem>::PublicKey;
 type Encapsulated = <X25519HkdfSha256 as Kem>::EncappedKey;
 
 /// The public key with which secrets are encrypted for a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SealingKey([u8; KEY_BYTES]);
 
 /// The private key with which a node decrypts its secrets.
@@ -67,6 +67,11 @@ fn setting(node: &NodeKey, key: &str) -> Vec<u8> {
     format!("{node} {key}").into_bytes()
 }
 
+/// Like [`setting`], for every node of a type.
+fn setting_of_type(node_type: &NodeName, key: &str) -> Vec<u8> {
+    format!("{node_type}/* {key}").into_bytes()
+}
+
 impl SealingKey {
     /// Returns the raw X25519 public key.
     pub fn as_bytes(&self) -> &[u8] {
@@ -78,23 +83,35 @@ impl SealingKey {
     /// # Errors
     /// If the public key is invalid, such as a low-order point.
     pub fn seal(&self, node: &NodeKey, key: &str, value: &str) -> Result<Sealed, Invalid> {
-        let to_error = |e: hpke::HpkeError| {
-            Invalid::new(
-                format!("cannot encrypt with the sealing key of node {node}: {e}"),
-                "generate a new key for the node",
-            )
-        };
-        let public = PublicKey::from_bytes(&self.0).map_err(to_error)?;
+        self.encrypt(&setting(node, key), value).map(Sealed).map_err(|error| unusable(&format!("node {node}"), error))
+    }
+
+    /// Encrypts `value` for every node of a type that has this key. The result starts with the key; see
+    /// [`Sealed::addressed_to`].
+    ///
+    /// # Errors
+    /// If the public key is invalid.
+    pub fn seal_for_type(&self, node_type: &NodeName, key: &str, value: &str) -> Result<Sealed, Invalid> {
+        let sealed = self.encrypt(&setting_of_type(node_type, key), value);
+        let sealed = sealed.map_err(|error| unusable(&format!("type {node_type}"), error))?;
+        Ok(Sealed([&self.0[..], &sealed].concat()))
+    }
+
+    fn encrypt(&self, setting: &[u8], value: &str) -> Result<Vec<u8>, hpke::HpkeError> {
+        let public = PublicKey::from_bytes(&self.0)?;
         let (encapsulated, sealed) = hpke::single_shot_seal::<ChaCha20Poly1305, HkdfSha256, X25519HkdfSha256>(
             &OpModeS::Base,
             &public,
             INFO,
             value.as_bytes(),
-            &setting(node, key),
-        )
-        .map_err(to_error)?;
-        Ok(Sealed([encapsulated.to_bytes().as_slice(), &sealed].concat()))
+            setting,
+        )?;
+        Ok([encapsulated.to_bytes().as_slice(), &sealed].concat())
     }
+}
+
+fn unusable(owner: &str, error: hpke::HpkeError) -> Invalid {
+    Invalid::new(format!("cannot encrypt with the sealing key of {owner}: {error}"), "generate a new key for the node")
 }
 
 impl TryFrom<&[u8]> for SealingKey {
@@ -145,7 +162,7 @@ impl OpeningKey {
         self.sealing
     }
 
-    /// Decrypts the value of the setting `key` of `node`.
+    /// Decrypts the value of the setting `key`, which was sealed for `node` or for its type.
     ///
     /// # Errors
     /// If the value is corrupt or was sealed for another key, node or setting.
@@ -158,14 +175,17 @@ impl OpeningKey {
         };
         let (encapsulated, sealed) = sealed.0.split_at_checked(KEY_BYTES).ok_or_else(to_error)?;
         let encapsulated = Encapsulated::from_bytes(encapsulated).map_err(|_| to_error())?;
-        let opened = hpke::single_shot_open::<ChaCha20Poly1305, HkdfSha256, X25519HkdfSha256>(
-            &OpModeR::Base,
-            &self.private,
-            &encapsulated,
-            INFO,
-            sealed,
-            &setting(node, key),
-        );
+        let open = |setting: &[u8]| {
+            hpke::single_shot_open::<ChaCha20Poly1305, HkdfSha256, X25519HkdfSha256>(
+                &OpModeR::Base,
+                &self.private,
+                &encapsulated,
+                INFO,
+                sealed,
+                setting,
+            )
+        };
+        let opened = open(&setting(node, key)).or_else(|_| open(&setting_of_type(&node.node_type, key)));
         opened.ok().and_then(|value| String::from_utf8(value).ok()).ok_or_else(to_error)
     }
 }
@@ -192,6 +212,12 @@ impl Sealed {
     pub fn of_text(text: &str) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(text.strip_prefix(PREFIX)?).ok()?;
         (bytes.len() >= OVERHEAD_BYTES).then_some(Self(bytes))
+    }
+
+    /// The value that the owner of `key` can open, if this is the result of its [`SealingKey::seal_for_type`].
+    pub fn addressed_to(&self, key: &SealingKey) -> Option<Self> {
+        let sealed = self.0.strip_prefix(&key.0[..])?;
+        (sealed.len() >= OVERHEAD_BYTES).then(|| Self(sealed.to_vec()))
     }
 
     /// Returns the plaintext length in bytes.

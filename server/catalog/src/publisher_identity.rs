@@ -48,13 +48,17 @@ impl State {
             Some(principal) => (principal, AuthMethod::Certificate),
             None => (Principal::Known(Who::Node(HostName::owner_of(node)?.identity())), AuthMethod::Presumed),
         };
-        let may_push = self.rights(&principal, &ActiveRoles::All).is_ok_and(|rights| rights.speaks_for(node).is_ok());
+        let may_push = self.may_push(&principal, node);
         let (is_revoked, who) = match principal {
             Principal::Known(who) => (self.is_revoked(&who, self.last_authenticated_us(node)), who),
             Principal::LoggedIn { user, .. } => (false, Who::User(user)),
             Principal::Anybody => return None,
         };
         Some(PublisherCredentials { who, method, is_valid: may_push && !is_revoked })
+    }
+
+    pub(crate) fn may_push(&self, principal: &Principal, node: &NodeKey) -> bool {
+        self.rights(principal, &ActiveRoles::All).is_ok_and(|rights| rights.speaks_for(node).is_ok())
     }
 
     /// The latest time at which the node's publisher is known to have had valid credentials.
@@ -84,7 +88,7 @@ impl Transition<'_> {
     }
 }
 
-fn principal_of(identity: &PublisherIdentity) -> Option<Principal> {
+pub(crate) fn principal_of(identity: &PublisherIdentity) -> Option<Principal> {
     match (identity.who.parse::<Who>().ok()?, identity.password_revision) {
         (who, None) => Some(Principal::Known(who)),
         (Who::User(user), Some(since)) => Some(Principal::LoggedIn { user, since }),

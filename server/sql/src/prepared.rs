@@ -63,13 +63,7 @@ impl Prepared {
 
     /// Whether the statement changes state outside its session.
     pub fn changes(&self) -> bool {
-        match &self.action {
-            Action::Command(Command::Configure(configure)) => !configure.options.dry_run,
-            Action::Command(command) => {
-                !matches!(command, Command::SetSession(_) | Command::Nothing { .. } | Command::BeginSnapshot(_))
-            }
-            Action::Read(_) => false,
-        }
+        matches!(&self.action, Action::Command(command) if command.changes())
     }
 
     /// Whether the statement reports the previous statement's warnings. Its footer repeats them, so that the session

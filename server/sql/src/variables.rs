@@ -39,6 +39,8 @@ enum AcceptedValues {
     Nothing,
     /// Any value. It is stored and shown for client compatibility, but has no effect.
     Anything,
+    /// Any value, for client compatibility. The variable goes on to show what is in effect.
+    Ignored,
     /// 0 or 1. It is shown as OFF or ON.
     Flag,
     /// An integer.
@@ -126,6 +128,8 @@ pub const AUTOCOMMIT: &str = "autocommit";
 pub const READ_ONLY: &str = "transaction_read_only";
 /// Whether a transaction is open from the client's point of view.
 pub const IN_TRANSACTION: &str = "in_transaction";
+/// 1 if the current or next transaction is read-only. Clients cannot read or set it by name.
+pub(crate) const IN_READ_ONLY_TRANSACTION: &str = "in_read_only_transaction";
 /// The revision that the session's snapshot transaction reads, or 0.
 pub const SNAPSHOT_REVISION: &str = "snapshot_revision";
 /// The row limit for a SELECT without LIMIT.
@@ -189,6 +193,11 @@ const LANGUAGE: &str = "en_US";
 
 fn language(value: &str) -> Result<(), String> {
     if value == LANGUAGE { Ok(()) } else { Err(format!("only {LANGUAGE} is supported")) }
+}
+
+/// Each statement reads the latest revision, except in a snapshot transaction.
+fn isolation(context: &Context<'_>) -> String {
+    if crate::transaction::has_snapshot(context.session()) { "REPEATABLE-READ" } else { "READ-COMMITTED" }.to_owned()
 }
 
 /// The replica ID, taken from the suffix of its node name.
@@ -272,9 +281,9 @@ static VARIABLES: &[Variable] = &[
     Variable { name: "system_time_zone", first: DefaultValue::Text(UTC), takes: AcceptedValues::Nothing },
     Variable { name: TIME_ZONE, first: DefaultValue::Text(UTC), takes: AcceptedValues::Checked(zone) },
     Variable { name: "tmp_table_size", first: DefaultValue::Number(16_777_216), takes: AcceptedValues::Number },
-    Variable { name: "transaction_isolation", first: DefaultValue::Text("REPEATABLE-READ"), takes: AcceptedValues::Anything },
+    Variable { name: "transaction_isolation", first: DefaultValue::Of(isolation), takes: AcceptedValues::Ignored },
     Variable { name: READ_ONLY, first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
-    Variable { name: "tx_isolation", first: DefaultValue::Text("REPEATABLE-READ"), takes: AcceptedValues::Anything },
+    Variable { name: "tx_isolation", first: DefaultValue::Of(isolation), takes: AcceptedValues::Ignored },
     Variable { name: "tx_read_only", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
     Variable { name: "unique_checks", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
     Variable { name: "version", first: DefaultValue::Of(|_| version()), takes: AcceptedValues::Nothing },
@@ -348,13 +357,20 @@ impl Setting {
 
 /// The value of a variable.
 pub(crate) fn get(name: &str, context: &Context<'_>) -> Result<Setting, Error> {
-    if let Some(set) = context.session().variables.get(name) {
+    if let Some(set) = assigned(name, context) {
         return Ok(Setting::kept(name, set));
     }
     match name.starts_with('@') {
         true => Ok(Setting::Null),
         false => first(name, context),
     }
+}
+
+/// The value that the session has given to a variable, unless that has no effect on what it shows.
+fn assigned<'a>(name: &str, context: &Context<'a>) -> Option<&'a String> {
+    let value = context.session().variables.get(name)?;
+    let is_ignored = |variable: &Variable| variable.name == name && matches!(variable.takes, AcceptedValues::Ignored);
+    (!VARIABLES.iter().any(is_ignored)).then_some(value)
 }
 
 /// Returns the default value of a system variable.
@@ -370,7 +386,7 @@ pub(crate) fn first(name: &str, context: &Context<'_>) -> Result<Setting, Error>
 /// All system variables by name, formatted for SHOW VARIABLES.
 pub(crate) fn all(context: &Context<'_>) -> Vec<(&'static str, String)> {
     let value = |variable: &Variable| {
-        let value = match context.session().variables.get(variable.name) {
+        let value = match assigned(variable.name, context) {
             Some(set) => set.clone(),
             None => first(variable.name, context).map_or_else(|_| String::new(), Setting::into_plain),
         };
@@ -398,7 +414,7 @@ pub(crate) fn kept(name: &str, value: Setting) -> Result<String, Error> {
             ErrorKind::ReadOnly,
             format!("variable {name} is read-only; to change a monitored database's setting, use SET CONFIG"),
         )),
-        AcceptedValues::Anything => Ok(value),
+        AcceptedValues::Anything | AcceptedValues::Ignored => Ok(value),
         AcceptedValues::Flag => match value.to_ascii_uppercase().as_str() {
             "0" | "OFF" | "FALSE" => Ok("0".to_owned()),
             "1" | "ON" | "TRUE" => Ok("1".to_owned()),

@@ -15,10 +15,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use unum_catalog::State;
+use unum_catalog::config::Setting;
 use unum_catalog::rbac::Kind;
 use unum_common::clock;
 use unum_host::file_kind::{self, FileKind};
-use unum_proto::model::{ClusterId, FeatureLevel, Invalid, ReplicaId};
+use unum_proto::model::{ClusterId, FeatureLevel, Invalid, NodeKey, ReplicaId, secrets};
+use unum_proto::stored::{Declaration, TypeValue};
 use unum_raft::{Content, Contents, format_1, seed};
 use unum_sdk::backup::Reader;
 use unum_storage::{DataDir, Identity, SledEngine, Tree, keys};
@@ -54,8 +56,9 @@ pub(crate) struct NewReplica {
 /// Creates the first replica of a new cluster from a backup, and returns a summary. The file `-` is standard input.
 ///
 /// # Errors
-/// If the backup is incomplete or the directory is not empty.
-pub(crate) async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result<String> {
+/// If the backup is incomplete or the directory is not empty. Unless `may_decrypt` is set, the backup of an encrypted
+/// replica needs a key.
+pub(crate) async fn restore(file: &Path, replica: &NewReplica, may_decrypt: bool) -> anyhow::Result<String> {
     replica.addr()?;
     let (path, scratch) = (file.to_owned(), std::env::temp_dir());
     let read = move || -> io::Result<(State, bool, Reader<BufReader<File>>)> {
@@ -73,6 +76,11 @@ pub(crate) async fn restore(file: &Path, replica: &NewReplica) -> anyhow::Result
     };
     let read = tokio::task::spawn_blocking(read).await?;
     let (state, was_secured, reader) = read.with_context(|| format!("cannot restore {}", file.display()))?;
+    if reader.header().is_encrypted_at_rest && replica.key_file.is_none() && !may_decrypt {
+        let what = "the backup comes from an encrypted replica, but the new one would not be encrypted";
+        return Err(Invalid::new(what, "pass --key-file FILE, or --unencrypted").into());
+    }
+
     // Do not fence the cluster that the backup came from, because this restore may be only a drill.
     let id = reader.header().cluster.parse().context("the backup's cluster ID is invalid")?;
     let old = OldCluster { id, is_fenced: false };
@@ -289,7 +297,7 @@ impl NewReplica {
         let revision = u64::try_from(clock::now_us() / US_PER_REVISION).unwrap_or(0).max(state.revision + 1);
         // The surviving directories of a recovery are as recent as the nodes, but a backup may be much older.
         let is_backup = matches!(history, HistorySource::Backup(_));
-        let held = if is_backup { hold_changes(&mut state) } else { String::new() };
+        let held = if is_backup { hold_changes(&mut state) + &restored_values(&state) } else { String::new() };
         // Strip any trailing slash.
         let path: PathBuf = self.data_dir.components().collect();
         let target = Target::new(&path)?;
@@ -342,6 +350,42 @@ fn hold_changes(state: &mut State) -> String {
     format!(
         "warning: the backup has open or enforced configuration changes ({ids}), which may be older than the nodes' \
          settings; each is held until you run RESUME CHANGE id (docs/BACKUP.md#after-a-restore)\n"
+    )
+}
+
+/// Lists the settings in memory that running programs will return to. Their values may be secrets.
+fn restored_values(state: &State) -> String {
+    let mut lines = String::new();
+    for (node_type, settings) in state.services() {
+        let nodes = Vec::from_iter(state.nodes_of_type(node_type));
+        for Declaration { key, is_secret, .. } in settings {
+            let of_type = state.released_for_type(&(node_type.clone(), key.clone())).next();
+            let value = match of_type {
+                None => "its default".to_owned(),
+                Some((change, TypeValue { value: Some(value), is_secret: false, .. }))
+                    if !is_secret && !secrets::is_secret(key) && !secrets::is_secret_value(value) =>
+                {
+                    format!("{value:?} (change {change})")
+                }
+                Some((change, _)) => format!("the secret of change {change}"),
+            };
+            let has_other_value = |node: &&&NodeKey| {
+                let own = state.desired_value(&Setting::new(node, key)).map(|desired| desired.change);
+                own.is_some() && own != of_type.map(|(change, _)| change)
+            };
+            let own = match nodes.iter().filter(has_other_value).count() {
+                0 => String::new(),
+                count => format!(", except on {count} nodes that have a value of their own"),
+            };
+            lines.push_str(&format!("  {node_type} {key}: {value}{own}\n"));
+        }
+    }
+    if lines.is_empty() {
+        return lines;
+    }
+    format!(
+        "warning: programs that reach this cluster return to the backup's settings; repeat any later SET CONFIG before \
+         they do (docs/BACKUP.md#settings-in-memory):\n{lines}"
     )
 }
 

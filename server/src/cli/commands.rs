@@ -160,9 +160,9 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
             writeln!(std::io::stdout(), "{report}")?;
             Ok(())
         }
-        Command::Restore(RestoreArgs { file, id, data_dir, key_file, initial_cluster, insecure }) => {
+        Command::Restore(RestoreArgs { file, id, data_dir, key_file, unencrypted, initial_cluster, insecure }) => {
             let replica = NewReplica { id, data_dir, key_file, initial_cluster, insecure };
-            writeln!(std::io::stdout(), "{}", restore::restore(&file, &replica).await?)?;
+            writeln!(std::io::stdout(), "{}", restore::restore(&file, &replica, unencrypted).await?)?;
             Ok(())
         }
         Command::Recover(args) => recover(args).await,

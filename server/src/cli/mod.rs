@@ -177,6 +177,9 @@ pub(super) struct RestoreArgs {
     /// one. Encryption can only be enabled on a new data directory.
     #[arg(long, value_name = "FILE")]
     pub(super) key_file: Option<PathBuf>,
+    /// Restore the backup of an encrypted replica without encryption at rest.
+    #[arg(long, conflicts_with = "key_file")]
+    pub(super) unencrypted: bool,
     /// ID and peer address of the new replica, such as 1=HOST:PORT.
     #[arg(long)]
     pub(super) initial_cluster: String,

@@ -107,7 +107,7 @@ async fn use_cluster(
         Some(Scenario::Failover) | None => None,
     };
     let mut out = std::io::stdout();
-    let script = Script { format, bail: true, output: None, file: None };
+    let script = Script { format, force: false, output: None, file: None };
     if !statements.is_empty() {
         if let Some(incident) = &incident {
             incident.unfold(print_status).await?;

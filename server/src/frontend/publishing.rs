@@ -96,8 +96,7 @@ impl Publishing {
         let wire::ConfigWatchRequest { node, sealing_key, in_memory, reverts } = request;
         let node = node_key(node)?;
         self.config.permit(&who, &node).await?;
-        let key = (!sealing_key.is_empty()).then(|| SealingKey::try_from(sealing_key.as_slice()));
-        let cursor = WatchCursor::of(who.clone(), key.transpose().map_err(refused)?);
+        let cursor = WatchCursor::of(who.clone(), parse_key(&sealing_key)?);
         let cursor = if in_memory { cursor.with_settled() } else { cursor };
         let cursor = if reverts { cursor.with_unconfirmed() } else { cursor };
         let watch = ConfigWatch { service: self.config.clone(), who, node, cursor };
@@ -120,7 +119,8 @@ impl Publishing {
     ) -> Result<wire::SettingsReply, ProposeError> {
         let node = node_key(request.node)?;
         self.config.permit(who, &node).await?;
-        let (revision, values, missing) = self.config.read(&node, &request.keys).await?;
+        let (revision, values, missing) =
+            self.config.read(&node, &request.keys, parse_key(&request.sealing_key)?).await?;
         Ok(wire::SettingsReply { revision, values: values.into_iter().map(Into::into).collect(), missing })
     }
 
@@ -135,6 +135,11 @@ impl Publishing {
         self.config.permit(who, &reports.node).await?;
         self.config.report_with(reports, details).await
     }
+}
+
+/// Empty bytes mean that the node has no key.
+fn parse_key(bytes: &[u8]) -> Result<Option<SealingKey>, ProposeError> {
+    (!bytes.is_empty()).then(|| SealingKey::try_from(bytes)).transpose().map_err(refused)
 }
 
 struct ConfigWatch {

@@ -69,7 +69,8 @@ impl Context<'_> {
 
         let audit = self.open_audit_log()?;
         let logs = (QueryRegistry::new(group.replica(), options.tunables.query_log.clone()), audit.clone());
-        let own = LocalReplica { node: options.own_node(), would_take, go_together };
+        let own =
+            LocalReplica { node: options.own_node(), would_take, go_together, limits: options.tunables.limits.clone() };
         let limits = options.tunables.sql.clone();
         let query = QueryService::new(group.clone(), own, limits, logs.clone(), threads, history.clone());
         tasks.spawn("queries", query.oversee());
@@ -92,7 +93,12 @@ impl Context<'_> {
             query,
             admin,
             upgrades,
-            backups: BackupService::new(group.clone(), options.data_dir.clone(), history.clone()),
+            backups: BackupService::new(
+                group.clone(),
+                options.data_dir.clone(),
+                history.clone(),
+                self.data_dir.store_key().is_some(),
+            ),
             history,
             config,
             log_ins: LogInService::new(group.clone(), audit.clone(), options.certificates.clone()),

@@ -20,6 +20,8 @@ impl Error {
             Self::OverMemory(_) => Code::LimitExceeded,
             Self::ChangeUnknown(_) | Self::ChangeEnded(_) | Self::KillUnknown(_) => Code::OutcomeUnknown,
             Self::ChangeRefused(_) => Code::Conflict,
+            Self::ChangeFailed(_) => Code::ChangeFailed,
+            Self::ChangePending(_) => Code::ChangePending,
         };
         let mut diagnostic = Diagnostic::new(code, self.to_string());
         if code == Code::Syntax {

@@ -64,6 +64,12 @@ pub(crate) enum Error {
     /// The current state rejects the change. An earlier attempt may have committed.
     #[error("{0}")]
     ChangeRefused(String),
+    /// The change was committed, but its nodes did not apply it.
+    #[error("the change did not succeed: {0}")]
+    ChangeFailed(String),
+    /// The change was committed, and `WAIT` expired before it ended.
+    #[error("WAIT expired, but the change continues: {0}")]
+    ChangePending(String),
     /// The replica began to shut down before the statement finished.
     #[error("replica {replica} is stopping and did not finish the statement; try another replica")]
     Stopping {
@@ -129,6 +135,8 @@ impl Error {
             | Self::ChangeEnded(_)
             | Self::KillUnknown(_)
             | Self::ChangeRefused(_)
+            | Self::ChangeFailed(_)
+            | Self::ChangePending(_)
             | Self::NoQuery(_)
             | Self::KillFailed { .. } => self,
             Self::Interrupted(_) | Self::Killed(_) | Self::OverMemory(_) => Self::ChangeEnded(self.to_string()),

@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use super::Change;
 
@@ -30,6 +31,20 @@ pub(crate) struct SettingsFile {
 }
 
 impl SettingsFile {
+    /// The file in the state directory that the environment names, if any. A program that is pointed at another cluster
+    /// does not start with this one's values.
+    pub(crate) fn default_path(node_type: &str, endpoints: &[String]) -> Option<PathBuf> {
+        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+        // systemd lists several directories like a PATH.
+        let of_systemd = || std::env::split_paths(&variable("STATE_DIRECTORY")?).next();
+        let directory = variable("UNUM_STATE_DIR").map(PathBuf::from).or_else(of_systemd)?;
+
+        let mut endpoints = endpoints.to_vec();
+        endpoints.sort();
+        let hash: String = Sha256::digest(endpoints.join("\n"))[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+        Some(directory.join(format!("unum-settings-{node_type}-{hash}.json")))
+    }
+
     /// Returns `None` if the file does not exist.
     pub(super) fn read(&self) -> io::Result<Option<BTreeMap<String, String>>> {
         let found = match self.path.metadata() {

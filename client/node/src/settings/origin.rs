@@ -28,6 +28,14 @@ pub enum SettingsOrigin {
     File,
     /// The cluster. This stays so during a later outage.
     Cluster,
+    /// The cluster, but a secret was not encrypted for this node's key. `setting_errors` names it.
+    Incomplete,
+}
+
+impl SettingsOrigin {
+    pub(crate) fn is_cluster(self) -> bool {
+        matches!(self, Self::Cluster | Self::Incomplete)
+    }
 }
 
 impl Settings {
@@ -74,6 +82,7 @@ impl Settings {
         for (key, error) in errors {
             shared.set_setting_error(key, Some(error));
         }
+        shared.set_missing_secrets(errors.keys().cloned().collect());
         shared.set_settings_origin(SettingsOrigin::Cluster);
     }
 

@@ -23,7 +23,7 @@ const BACKUP_PIECE_TIMEOUT: Duration = Duration::from_secs(300);
 #[derive(Debug, Clone, Copy, Default)]
 pub struct BackupOptions {
     stale: bool,
-    history: bool,
+    omits_history: bool,
 }
 
 impl BackupOptions {
@@ -33,10 +33,11 @@ impl BackupOptions {
         Self { stale, ..self }
     }
 
-    /// Whether to include the files of all history samples. A replica that lacks some of them does not start the backup.
+    /// Whether to include the files of all history samples, which is the default. A replica that lacks some of them does
+    /// not start the backup.
     #[must_use]
     pub fn history(self, history: bool) -> Self {
-        Self { history, ..self }
+        Self { omits_history: !history, ..self }
     }
 }
 
@@ -90,9 +91,9 @@ impl Client {
     /// Fails if no replica starts the backup in time, with [`Error::Protocol`] if the transfer is interrupted, and with
     /// [`Error::Refused`] if writing fails. Partial output is not a valid backup.
     pub async fn backup<W: Write>(&self, options: BackupOptions, to: W) -> Result<(Header, W), Error> {
-        let BackupOptions { stale, history } = options;
+        let BackupOptions { stale, omits_history } = options;
         let attempt = |endpoint: Endpoint, time: Time| async move {
-            transport::backup(&endpoint, stale, history, time.share).await
+            transport::backup(&endpoint, stale, !omits_history, time.share).await
         };
         let mut backup = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await?;
         let failed = |error: std::io::Error| {

@@ -16,7 +16,8 @@ use crate::retry::Repeat;
 use crate::transport::{self, Endpoint};
 use crate::{Error, retry};
 
-const MISSING_SECRET: &str = "the secret of the node's type was not encrypted for this node; run SET CONFIG again";
+const MISSING_SECRET: &str = "the secret of the node's type was not encrypted for this node's key; run SET CONFIG again, and give the \
+     type's processes the same secrets.key";
 
 impl Publisher {
     /// Subscribes to `SET CONFIG` changes for this node until the returned subscription is dropped.
@@ -129,16 +130,17 @@ impl Publisher {
     /// If no replica of version 0.5.0 or later answers in time, or the caller may not act as the node.
     pub async fn read_settings(&self, keys: Vec<String>) -> Result<InitialSettings, Error> {
         let node = &self.node.key;
-        let request = &wire::SettingsRequest { node: Some(node.into()), keys };
-        let attempt = |endpoint: Endpoint, time: Time| async move {
-            transport::read_settings(&endpoint, request.clone(), time.share).await
-        };
-        let reply = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await?;
         // Without the key, each secret gets an error.
         let opening_key = match self.endpoints.certificates() {
             Some(certificates) => certificates.opening_key().await.ok(),
             None => None,
         };
+        let sealing_key = opening_key.as_ref().map(|key| key.sealing().as_bytes().to_vec()).unwrap_or_default();
+        let request = &wire::SettingsRequest { node: Some(node.into()), keys, sealing_key };
+        let attempt = |endpoint: Endpoint, time: Time| async move {
+            transport::read_settings(&endpoint, request.clone(), time.share).await
+        };
+        let reply = retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Idempotent, attempt).await?;
         let mut read = InitialSettings::default();
         for wire::ConfigDesiredValue { key, value, .. } in reply.values {
             match opened(opening_key.as_ref(), node, &key, &value.as_str().into()) {

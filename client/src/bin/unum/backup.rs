@@ -22,7 +22,10 @@ pub(crate) enum BackupCommand {
         /// Back up the replica's local state, even without quorum. Recently acknowledged writes may be missing.
         #[arg(long)]
         stale: bool,
-        /// Include the history samples. Without this, a restored cluster reports them as lost.
+        /// Leave out the history samples, which a restored cluster then reports as lost.
+        #[arg(long, overrides_with = "history")]
+        no_history: bool,
+        /// Include the history samples, which is the default.
         #[arg(long)]
         history: bool,
         #[command(flatten)]
@@ -49,7 +52,9 @@ fn described(header: &Header) -> String {
 
 pub(crate) async fn run(command: BackupCommand) -> Result<(), Error> {
     match command {
-        BackupCommand::Save { file, stale, history, connection } => save(&file, stale, history, &connection).await,
+        BackupCommand::Save { file, stale, no_history, connection, .. } => {
+            save(&file, stale, !no_history, &connection).await
+        }
         BackupCommand::Inspect { file } => {
             let opened = File::open(&file).map_err(failed(&file))?;
             let mut reader = Reader::begin(BufReader::new(opened)).map_err(|error| {
@@ -96,23 +101,30 @@ async fn save(path: &Path, stale: bool, history: bool, connection: &Connection) 
     let (header, written) = write(&client, stale, history, BufWriter::new(file)).await?;
     let mut file = written.into_inner().map_err(|e| failed(path)(e.into_error()))?;
     file.flush().and_then(|()| file.as_file().sync_all()).map_err(failed(path))?;
-    keep_other_file(path)?;
+    keep_other_file(path, &header)?;
     file.persist(path).map_err(|e| failed(path)(e.error))?;
     File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed(path))?;
     print(&described(&header))
 }
 
-/// Renames the file at `path` unless it is empty or a backup, so that a mistyped name loses nothing.
-fn keep_other_file(path: &Path) -> Result<(), Error> {
-    let has_data = path.metadata().is_ok_and(|found| found.len() > 0);
-    if !has_data || File::open(path).and_then(Reader::begin).is_ok() {
+/// Renames the file at `path`, unless it is empty or an earlier backup of the same cluster.
+fn keep_other_file(path: &Path, new: &Header) -> Result<(), Error> {
+    if !path.metadata().is_ok_and(|found| found.len() > 0) {
         return Ok(());
     }
+    let what = match File::open(path).and_then(Reader::begin).as_ref().map(Reader::header) {
+        Ok(old) if old.cluster != new.cluster => format!("a backup of another cluster ({})", old.cluster),
+        // A stale backup can come from a replica that is far behind.
+        Ok(old) if old.revision > new.revision => format!("a backup of a later revision ({})", old.revision),
+        Ok(_) => return Ok(()),
+        Err(_) => "not a readable backup".to_owned(),
+    };
+
     let mut names = (1..=u32::MAX).map(|number| path.with_added_extension(format!("~{number}~")));
     let kept = names.find(|name| name.symlink_metadata().is_err());
     let kept = kept.ok_or_else(|| failed(path)(std::io::ErrorKind::AlreadyExists.into()))?;
     std::fs::rename(path, &kept).map_err(failed(path))?;
     let (path, kept) = (path.display(), kept.display());
-    warn(&format!("{path} was not a readable backup, and is kept as {kept}; if you need it, rename both files"));
+    warn(&format!("{path} was {what}, and is kept as {kept}; if you need it, rename both files"));
     Ok(())
 }

@@ -110,14 +110,9 @@ impl Destination {
             }
             Some(_) => return Err(failed(&name, "the destination must be a directory or s3://BUCKET/PREFIX")),
             None => {
-                let mut builder = DirBuilder::new();
-                // Make the directory private, because the export contains the data of every table.
-                #[cfg(unix)]
-                std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-                builder
-                    .recursive(true)
-                    .create(&name)
-                    .map_err(|error| failed(&name, io_error::explain_at(&name, &error)))?;
+                // The export contains the data of every table.
+                unum_host::output_file::keep_new_files_private();
+                std::fs::create_dir_all(&name).map_err(|error| failed(&name, io_error::explain_at(&name, &error)))?;
                 let store = LocalFileSystem::new_with_prefix(&name).map_err(|error| failed(&name, error))?;
                 (Arc::new(store), Some(PathBuf::from(&name)))
             }

@@ -27,13 +27,16 @@ pub(crate) struct SqlArgs {
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
     format: Format,
-    /// Like --format csv, but prefix ' to strings that a spreadsheet would evaluate as formulas.
+    /// Short for --format csv-safe.
     #[arg(long, conflicts_with = "format")]
     csv_safe: bool,
-    /// Stop at the first error. By default, execution continues and the exit code is that of the first error.
+    /// Continue after an error. The exit code is that of the first one.
+    #[arg(long, overrides_with = "bail")]
+    force: bool,
+    /// Stop at the first error, which is the default.
     #[arg(long)]
     bail: bool,
-    /// Write results to this file instead of standard output.
+    /// Write results to this file instead of standard output. It is replaced only if every statement succeeds.
     #[arg(short = 'o', long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Do not run ~/.config/unum/sqlrc when the interactive shell starts.
@@ -84,7 +87,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     if text.trim().is_empty() {
         warn("there is no statement to run; pass one with -e 'SQL', or use a terminal (docker exec -it, ssh -t)");
     }
-    let script = Script { format, bail: args.bail, output: args.output.as_deref(), file };
+    let script = Script { format, force: args.force, output: args.output.as_deref(), file };
     Ok(match unum_repl::run_script(&client, &text, script, &mut std::io::stdout()).await? {
         Verdict::Done => ExitCode::SUCCESS,
         Verdict::Failed { exit_code } => ExitCode::from(exit_code),

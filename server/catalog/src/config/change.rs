@@ -143,11 +143,7 @@ pub(super) fn check_type(state: &State, setting: &Setting, value: &str, is_secre
     }
     data_type.check(value).map_err(|remedy| {
         let shown = if is_secret { MASK } else { value };
-        let default = match shown.eq_ignore_ascii_case("default") {
-            true => " (DEFAULT is not a keyword here: restore the previous value with ROLLBACK CHANGE id)",
-            false => "",
-        };
-        format!("{shown:?} is not a valid {data_type} value for {key} of node {node}; {remedy}{default}")
+        format!("{shown:?} is not a valid {data_type} value for {key} of node {node}; {remedy}")
     })
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use unum_proto::model::secrets::is_secret_value_in_apply;
-use unum_proto::model::{CONFIG_TABLE, ConfigType, MASK, NodeKey, NodeName, ValueRef};
+use unum_proto::model::{CONFIG_TABLE, ConfigType, ConfigValue, MASK, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::{Declaration, Declarations, TypeValue};
 
 use super::change::Assignment;
@@ -49,6 +49,20 @@ impl State {
         self.nodes_of_type(node_type).next().is_none() && self.desired_keys(node_type).next().is_none()
     }
 
+    /// The encrypted values that `assignments` have for whole services, in their text form.
+    pub(super) fn secrets_of_services(&self, assignments: &[Assignment]) -> BTreeMap<TypeKey, Vec<String>> {
+        let mut secrets = BTreeMap::<_, Vec<_>>::new();
+        if !self.apply_rules().seals_for_services() {
+            return secrets;
+        }
+        for assignment in assignments {
+            if let (Some(key), ConfigValue::Sealed(sealed)) = (assignment.service_key(), &assignment.value) {
+                secrets.entry(key).or_default().push(sealed.to_string());
+            }
+        }
+        secrets
+    }
+
     /// Validates a value against its declaration.
     pub(super) fn declared_value(
         &self,
@@ -65,6 +79,12 @@ impl State {
             let shown = if is_secret { MASK } else { value };
             format!("{shown:?} is not a valid {data_type} value for {key} of type {node_type}; {remedy}")
         })?;
+        self.check_type_revision(name, if_revision)?;
+        Ok(TypeValue { value: Some(value.to_owned()), is_secret, ..TypeValue::default() })
+    }
+
+    pub(super) fn check_type_revision(&self, name: &TypeKey, if_revision: Option<u64>) -> Result<(), String> {
+        let (node_type, key) = name;
         if let (Some(expected), Some((changed, _))) = (if_revision, self.type_records(name).next())
             && u64::from(changed) > expected
         {
@@ -73,7 +93,7 @@ impl State {
                  current value and retry"
             ));
         }
-        Ok(TypeValue { value: Some(value.to_owned()), is_secret, ..TypeValue::default() })
+        Ok(())
     }
 
     /// The settings that a node publishes, by key.
@@ -124,7 +144,9 @@ impl Transition<'_> {
         }
         let settings: Vec<_> = settings.into_values().collect();
         if known.is_none_or(|known| known.settings != settings) {
-            state.declarations.put(&mut state.whole, node.node_type.clone(), Some(Declarations { epoch, settings }));
+            let keys = known.map(|known| known.keys.clone()).unwrap_or_default();
+            let declarations = Declarations { epoch, settings, keys };
+            state.declarations.put(&mut state.whole, node.node_type.clone(), Some(declarations));
         }
     }
 }

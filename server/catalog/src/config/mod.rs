@@ -23,7 +23,8 @@
 //! - `exits`: the processes that end during a rollout.
 //! - `removal`: what a node's removal deletes. `retention` deletes finished changes.
 //! - `purge`: erasing past values.
-//! - `sealed`: secrets that only the target node can decrypt.
+//! - `sealed`: secrets that only the target node can decrypt. `service_keys` lets later nodes inherit them.
+//! - `usage`: the size of the desired values.
 //!
 //! This module is independent of SQL. The caller resolves a statement's target nodes, and the command carries the
 //! configuration version at which they were resolved.
@@ -48,11 +49,13 @@ mod rollback;
 pub mod rollout;
 pub(crate) mod rows;
 mod sealed;
+mod service_keys;
 mod start;
 #[cfg(test)]
 mod tests;
 pub(crate) mod type_values;
 mod undo;
+mod usage;
 mod values;
 
 use std::sync::Arc;

@@ -12,7 +12,22 @@ use super::rows::{config_row, default_of};
 use crate::State;
 use crate::apply::Transition;
 
+/// The target of a service's node keeps its own copy of a value up to this length.
+const COPIED_BYTES_MAX: usize = 256;
+
 impl State {
+    /// Keeps a service's values from being stored once for each of its nodes. See [`State::target_value`].
+    fn without_long_copies(&self, change: ChangeId, setting: &Setting, mut target: Target) -> Target {
+        let Some(shared) = self.shared_value(change, setting).filter(|_| self.follows_type(&setting.node)) else {
+            return target;
+        };
+        if shared.len() > COPIED_BYTES_MAX && target.value.plain() == Some(shared) {
+            target.value = "".into();
+        }
+        target.old.take_if(|old| old.len() > COPIED_BYTES_MAX);
+        target
+    }
+
     /// Whether no target of a change may still accept the value that it gave to a setting's type.
     pub(crate) fn is_rejected_by_all(&self, id: ChangeId, rejected: &Setting) -> bool {
         let Some(targets) = self.config.targets.get(&id) else { return false };
@@ -69,6 +84,7 @@ impl Transition<'_> {
             details.rejected_by = epoch.filter(|_| is_rejected);
             details.is_established = !is_new_value && !is_set;
         });
+        let target = self.state.without_long_copies(change, &setting, target);
         self.decide(change, setting.clone(), Target { attempts: attempt, ..target }, outcome);
 
         let key = setting.type_key();

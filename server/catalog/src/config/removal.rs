@@ -33,6 +33,7 @@ impl Transition<'_> {
         if removal == Removal::Final {
             self.delete_own_values(node);
         }
+        self.remember_service_key(node);
         self.forget_sealing_key(node);
         for (key, from) in self.state.config.spans.get(node).cloned().unwrap_or_default().keys() {
             self.put_config(ConfigRecordKey::Span(Setting::new(node, key), *from), None);

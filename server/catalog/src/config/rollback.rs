@@ -124,6 +124,15 @@ impl Transition<'_> {
             return Ok(());
         }
         self.withdraw_request(&setting, &format!("change {id} replaced it"));
+        // A node returns to its default once it is offered no value. A target cannot confirm a default that is masked.
+        let has_default = undone.old.as_deref().is_some_and(|old| old != MASK);
+        if self.state.apply_rules().rolls_back_to_masked_defaults()
+            && !has_default
+            && self.state.offered(&setting).is_none()
+        {
+            self.affected.add_settings_of(&setting.node);
+            return self.state.check_not_open(&setting).or_else(|open| if ends_rollout { Ok(()) } else { Err(open) });
+        }
         let mut target = match self.confirming_target(of, &setting, undone) {
             Ok(target) => Target { before, ..target },
             Err(_) if ends_rollout => return Ok(()),

@@ -4,12 +4,13 @@
 //! them. If the node has no sealing key, the secret is rejected, or stored in plaintext if authentication is disabled.
 
 use unum_proto::model::secrets::{is_secret, is_secret_value};
-use unum_proto::model::{ConfigValue, NodeKey};
+use unum_proto::model::{ConfigValue, MASK, NodeKey};
 use unum_proto::pki::sealed_secret::SealingKey;
 
 use super::change::{Assignment, check_type};
 use super::records::{ConfigRecord, ConfigRecordKey, Setting};
 use super::rows::config_row;
+use super::type_values::TypeKey;
 use crate::State;
 use crate::apply::Transition;
 
@@ -47,6 +48,28 @@ impl Sealer<'_> {
             }
         }
         Ok(sealed)
+    }
+
+    /// Encrypts the secret of a service for each of its keys, so that later nodes inherit it. The result is empty if the
+    /// service has no keys, or the feature level is too low.
+    ///
+    /// # Errors
+    ///
+    /// If the value is invalid for the setting's declared type.
+    pub fn seal_for_service(&self, name: &TypeKey, value: &str) -> Result<Vec<Assignment>, String> {
+        if !self.state.apply_rules().seals_for_services() {
+            return Ok(Vec::new());
+        }
+        // The catalog's own message could quote a value that it does not take for a secret.
+        let declared = self.state.declared_value(name, value, None);
+        declared.map_err(|why| why.replacen(&format!("{value:?}"), &format!("{MASK:?}"), 1))?;
+
+        let (node_type, key) = name;
+        let keys = self.state.service_keys(node_type);
+        // An invalid key belongs to no process that could decrypt a secret.
+        let sealed = keys.iter().filter_map(|sealing_key| sealing_key.seal_for_type(node_type, key, value).ok());
+        let unsealed = Assignment::for_service(node_type, key, "");
+        Ok(sealed.map(|sealed| Assignment { value: ConfigValue::Sealed(sealed), ..unsealed.clone() }).collect())
     }
 
     fn sealed_for(&self, setting: Setting, value: &str) -> Result<ConfigValue, String> {

@@ -41,6 +41,11 @@ impl Transition<'_> {
                     let value = self.state.declared_value(&key, value, if_revision).map_err(ConfigRefusal::Refused)?;
                     type_values.insert(key, value);
                 }
+                let secrets = self.state.secrets_of_services(&assignments);
+                for key in secrets.keys() {
+                    self.state.check_type_revision(key, if_revision).map_err(ConfigRefusal::Refused)?;
+                    type_values.insert(key.clone(), TypeValue { is_secret: true, ..TypeValue::default() });
+                }
                 let mut targets = BTreeMap::new();
                 if type_values.is_empty() || assignments.iter().any(|one| !one.nodes.is_empty()) {
                     targets = self.targets_of(assignments, if_revision, has_moved)?;
@@ -53,7 +58,8 @@ impl Transition<'_> {
                     type_values.extend(common_values(targets.iter()));
                 }
                 for (key, value) in type_values {
-                    self.add_type_value(key, id, TypeValue { is_enforced: enforce, ..value });
+                    let sealed = secrets.get(&key).cloned().unwrap_or_default();
+                    self.add_type_value(key, id, TypeValue { is_enforced: enforce, sealed, ..value });
                 }
                 for (setting, target) in targets {
                     if target.state != TargetState::Waiting {
@@ -74,7 +80,7 @@ impl Transition<'_> {
 
     /// Sends its value to a node that has waited for canaries or for its stage.
     pub(super) fn release_target(&mut self, id: ChangeId, setting: Setting, target: Target) {
-        self.set_desired(id, &setting, target.value.clone());
+        self.set_desired(id, &setting, self.state.target_value(id, &setting, &target));
         let target = Target { state: TargetState::Pending, ..target };
         self.put_config(ConfigRecordKey::Target(id, setting.clone()), Some(ConfigRecord::Target(target)));
         if self.state.follows_type(&setting.node)

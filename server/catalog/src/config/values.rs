@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue, DesiredValue, NodeKey};
-use unum_proto::stored::RolloutState;
+use unum_proto::stored::{RolloutState, TypeValueState};
 
 use super::records::{Desired, Phase, Setting, Target, TargetState};
 use super::rows::config_rows;
@@ -137,7 +137,8 @@ impl State {
         values.filter(|(change, _)| self.is_released(*change) || self.has_reached(*change, setting)).map(
             |(change, of_type)| {
                 let sealed = || self.target(change, setting).map(|own| &own.value).filter(|own| own.plain().is_none());
-                (change, of_type.value.clone().map(ConfigValue::Plain).or_else(|| sealed().cloned()))
+                let secret = || sealed().cloned().or_else(|| self.sealed_for(&setting.node, of_type));
+                (change, of_type.value.clone().map(ConfigValue::Plain).or_else(secret))
             },
         )
     }
@@ -182,6 +183,22 @@ impl State {
         // Another value may have been released since, and the node must not pass through its default.
         let value = self.unrejected(setting).next().map_or_else(|| target.value.clone(), |current| current.value);
         Some(Desired { value, change, revision: change.into() })
+    }
+
+    /// The value of a target. One that its node has reported on may share that of the node's type.
+    pub fn target_value(&self, change: ChangeId, setting: &Setting, target: &Target) -> ConfigValue {
+        let shared = match target.value.plain() {
+            Some("") => self.shared_value(change, setting),
+            _ => None,
+        };
+        shared.map_or_else(|| target.value.clone(), |value| ConfigValue::Plain(value.to_owned()))
+    }
+
+    /// The value that a change has set for the type of a service's node.
+    pub(super) fn shared_value(&self, change: ChangeId, setting: &Setting) -> Option<&str> {
+        let of_type = self.type_value(&setting.type_key(), change)?;
+        let is_shared = self.apply_rules().shares_long_values() && of_type.state() != TypeValueState::Undone;
+        of_type.value.as_deref().filter(|_| is_shared)
     }
 
     /// One target of a change.

@@ -62,6 +62,7 @@ impl Transition<'_> {
         let until_us = before.as_ref().map_or(self.at_us, |before| self.at_us.max(*before.value()));
         let revoked = Hashed::revoked(&of, until_us);
         self.state.replaced(before.map(|before| before.part()), Some(revoked.part()));
+        self.forget_service_keys(&of);
         self.state.revoked.insert(of, Arc::new(revoked));
         Ok(true)
     }

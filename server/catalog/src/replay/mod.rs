@@ -106,6 +106,15 @@ since! {
         /// Records of the past are pruned, and do not count toward the catalog's quota.
         prunes_past,
     }
+
+    V6 {
+        /// A service remembers the keys of its removed nodes, and its secrets are also sealed for each key.
+        seals_for_services,
+        /// A rollback can return a service's secret to its default.
+        rolls_back_to_masked_defaults,
+        /// A reported target has no copy of a long value of its node's type.
+        shares_long_values,
+    }
 }
 
 impl ApplyRules {

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use unum_catalog::State;
 use unum_common::background::Background;
+use unum_common::tunable::Tunable;
 use unum_proto::model::{Address, ClusterId, ReplicaId};
 use unum_storage::{Identity, Store};
 
@@ -57,6 +58,7 @@ impl StateReader {
 /// One replica of the group. Clones are handles to the same replica.
 #[derive(Clone)]
 pub struct Group {
+    is_short_of_disk: Tunable<bool>,
     identity: Identity,
     /// A leader is considered to have lost its quorum after this long without acknowledgement.
     pub(super) quorum_within: Duration,
@@ -118,6 +120,11 @@ impl Group {
     /// Bytes of the log entries that are kept, roughly.
     pub fn log_bytes(&self) -> u64 {
         self.log.bytes()
+    }
+
+    /// While disk space is short, the replica retains as little log as it can.
+    pub fn set_short_of_disk(&self, is_short: bool) {
+        self.is_short_of_disk.set(is_short);
     }
 
     /// The storage needed for the retained log and two Raft snapshots, because the next snapshot is written before the

@@ -204,8 +204,11 @@ impl Group {
         };
         let inbound = Inbound::new(raft.clone(), known);
         let sources = (usage.clone(), Arc::clone(&newest));
-        let compaction = compaction::run(raft.clone(), sources, (saved.clone(), sending), options.compaction.clone());
+        let (bounds, is_short_of_disk) = (options.compaction.clone(), Tunable::new(false));
+        let compaction =
+            compaction::run(raft.clone(), sources, (saved.clone(), sending), bounds, is_short_of_disk.clone());
         let group = Self {
+            is_short_of_disk,
             identity,
             quorum_within: 2 * options.timing.election_timeout_max,
             raft,

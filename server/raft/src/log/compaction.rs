@@ -43,15 +43,17 @@ const ALIGNED_CATALOG_BYTES_MIN: u64 = 128 * 1024 * 1024;
 /// A snapshot is rebuilt to reclaim disk space when its state exceeds twice the current catalog by this much.
 const SHRUNK_BYTES: u64 = 1024 * 1024;
 
-/// The maximum log size retained for a snapshot transfer. Beyond this, the transfer restarts with a newer snapshot.
-const SENDING_LOG_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+/// The least log that makes a snapshot due while disk space is short.
+const SHORT_SNAPSHOT_BYTES_MIN: u64 = 1024 * 1024;
 
 /// The interval between log cache sweeps. An entry is evicted after one to two intervals.
 const WARM_FOR: Duration = Duration::from_secs(60);
 
-/// The maximum number of entries purged in one step. Deleting an entry takes up to a millisecond, during which pushes
-/// wait.
-const PURGE_ENTRIES_MAX: u64 = 16;
+/// The usual number of entries purged in one step. Deleting an entry takes up to a millisecond, during which pushes wait.
+const PURGE_ENTRIES: u64 = 16;
+
+/// A step purges at least this fraction of the due entries, so that purging keeps up with any rate of writes.
+const PURGE_DIVISOR: u64 = 1024;
 
 /// The pause between purge steps.
 const PURGE_PAUSE: Duration = Duration::from_millis(10);
@@ -84,6 +86,16 @@ impl Bounds {
 
     fn bytes_max(&self, encoded_bytes: u64) -> u64 {
         self.snapshot_bytes.max(LOG_TO_SNAPSHOT_RATIO * encoded_bytes).max(1)
+    }
+
+    /// The most log that is retained for one follower. One that lags further is sent a snapshot, which is smaller.
+    fn lag_bytes_max(&self, encoded_bytes: u64) -> u64 {
+        self.kept_bytes + self.bytes_max(encoded_bytes)
+    }
+
+    /// The bounds while disk space is short: no log is retained, and a snapshot is due as soon as it saves space.
+    fn tightened(self, encoded_bytes: u64) -> Self {
+        Self { snapshot_bytes: encoded_bytes.max(SHORT_SNAPSHOT_BYTES_MIN), kept_entries: 0, kept_bytes: 0, ..self }
     }
 }
 
@@ -130,6 +142,7 @@ pub(crate) async fn run(
     (log, newest): (LogUsage, Arc<AppliedState>),
     (saved, sending): (SavedSnapshot, LogPins),
     bounds: Tunable<Bounds>,
+    is_short_of_disk: Tunable<bool>,
 ) {
     let mut purges_on = false;
     // The applied index at the last trigger, and its time.
@@ -147,7 +160,6 @@ pub(crate) async fn run(
             log.cool();
             cooled = Instant::now();
         }
-        let bounds = bounds.get();
         let (applied, snapshot, purged) = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -159,6 +171,8 @@ pub(crate) async fn run(
         let entries = applied.saturating_sub(snapshot.unwrap_or(0));
         let (encoded, catalog_bytes_at_snapshot) =
             saved.newest().map_or((0, 0), |newest| (newest.content.bytes(), newest.content.state_bytes()));
+        let (bounds, encoded) =
+            if is_short_of_disk.get() { (bounds.get().tightened(encoded), 0) } else { (bounds.get(), encoded) };
         let growth = {
             let state = newest.state();
             let (policy, sample) = (state.history().policy(), state.history().latest_id());
@@ -174,7 +188,8 @@ pub(crate) async fn run(
             }
         };
         // A transfer needs its snapshot and the log after it.
-        if sending.oldest().is_some_and(|last| log.bytes_after(last) > SENDING_LOG_BYTES_MAX) {
+        let lag_bytes_max = bounds.lag_bytes_max(encoded);
+        if sending.oldest().is_some_and(|last| log.bytes_after(last) > lag_bytes_max) {
             sending.give_up();
         }
         let sent = sending.oldest();
@@ -191,7 +206,11 @@ pub(crate) async fn run(
         if let Some(upto) =
             purgeable.min(snapshot).min(sent.or(snapshot)).filter(|upto| purged.is_none_or(|purged| *upto > purged))
         {
-            let step = upto.min(purged.map_or(0, |purged| purged + 1) + PURGE_ENTRIES_MAX - 1);
+            // openraft postpones a purge while it streams those entries to a follower.
+            sending.release_through(log.purgeable(lag_bytes_max, u64::MAX - 1).min(Some(upto)));
+
+            let first = purged.map_or(0, |purged| purged + 1);
+            let step = upto.min(first + PURGE_ENTRIES.max((upto - first) / PURGE_DIVISOR) - 1);
             purges_on = step < upto;
             if raft.trigger().purge_log(step).await.is_err() {
                 return;

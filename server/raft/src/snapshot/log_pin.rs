@@ -1,4 +1,6 @@
-//! Log retention during snapshot transfers. A receiver can catch up only if the entries after the snapshot still exist.
+//! Log retention for followers that are catching up.
+//!
+//! The receiver of a snapshot needs the entries after it, and a follower needs those that are being streamed to it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +24,8 @@ pub struct LogPins(Arc<Mutex<Transfers>>);
 #[derive(Debug, Default)]
 struct Transfers {
     next: u64,
+    /// No stream may keep the entries up to this index from being purged.
+    released: Option<u64>,
     all: BTreeMap<u64, TransferPin>,
 }
 
@@ -64,6 +68,16 @@ impl LogPins {
             Some(of) if now.duration_since(of.began) >= SHORT => of.ended = Some(now),
             _ => drop(transfers.all.remove(&number)),
         }
+    }
+
+    /// Stops streaming the entries up to `index`, so that they can be purged.
+    pub fn release_through(&self, index: Option<u64>) {
+        self.lock().released = index;
+    }
+
+    /// Whether the entry at `index` is about to be purged, so that a follower that lacks it needs a snapshot.
+    pub fn is_released(&self, index: u64) -> bool {
+        Some(index) <= self.lock().released
     }
 
     /// Aborts all transfers and releases their pins.

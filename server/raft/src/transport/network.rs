@@ -209,6 +209,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, RpcError> {
+        // Ending the stream lets the leader purge its log. openraft then sends the follower a snapshot.
+        if request.entries.first().is_some_and(|first| self.network.sending.is_released(first.log_id.index)) {
+            return Err(Unreachable::from_string("the follower lags too far behind, and needs a snapshot").into());
+        }
+
         // openraft suggests the heartbeat interval as the timeout of every RPC, which would treat a disk stall as a
         // dead replica.
         let timeout = match self.purpose {

@@ -149,7 +149,7 @@ pub static HEADS: &[Head] = &[
     Head { words: &["PREPARE", "EXECUTE", "DEALLOCATE PREPARE"], usage: "", about: "", grammar: Grammar::Prepare },
     Head { words: &["DO"], usage: "DO expression", about: "Evaluates expressions and discards the results.", grammar: Grammar::Do },
     Head { words: &["START TRANSACTION"], usage: "START TRANSACTION WITH CONSISTENT SNAPSHOT", about: "On a MySQL connection, reads one revision until the transaction ends. See [Snapshot transactions](#snapshot-transactions).", grammar: Grammar::Transaction },
-    sql(&["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT"], "BEGIN, COMMIT, ROLLBACK", "Ends a snapshot transaction. Otherwise returns a warning and has no effect."),
+    sql(&["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT"], "BEGIN, COMMIT, ROLLBACK", "Begins or ends a [transaction](#transactions), which undoes nothing."),
     sql(&["LOCK TABLES", "UNLOCK TABLES"], "", ""),
     configure(&["SET CONFIG"], "SET CONFIG ALL \\| type \\| 'node' key = value [options]", "Changes node configuration. Options include `DRY RUN`, `CANARY n`, `ROLLOUT 1, 25%, 100% [BAKE 10m] [GUARD rule]`, `ENFORCE` and `WAIT 10s`. See [Fleet configuration](FLEET-CONFIG.md).", Verb::Set),
     configure(&["UPDATE"], "UPDATE cluster_config …", "Changes every setting that matches the `WHERE` condition.", Verb::Update),

@@ -78,6 +78,8 @@ pub enum Command {
     },
     /// Changes the configuration of nodes.
     Configure(Box<Configure>),
+    /// Returns a service's setting to its default.
+    RestoreDefault(configure::Reset),
     /// Changes replicated state other than node configuration.
     Change {
         /// The change to propose.
@@ -110,6 +112,17 @@ pub enum Command {
     Rule(rule_change::Kind),
     /// Begins a snapshot transaction. The caller pins a revision and stores it in this session.
     BeginSnapshot(Box<SqlSession>),
+}
+
+impl Command {
+    /// Whether it changes anything but the session.
+    pub fn changes(&self) -> bool {
+        match self {
+            Self::Configure(configure) => !configure.options.dry_run,
+            Self::SetSession(_) | Self::Nothing { .. } | Self::BeginSnapshot(_) => false,
+            _ => true,
+        }
+    }
 }
 
 /// Parses one statement. A query that does not depend on session state gets `fingerprint` as its plan cache key.
@@ -187,8 +200,8 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             }
         }
         Some((Head { grammar: Grammar::Configure(verb), .. }, words)) => {
-            if let Some(configure) = configure::parse(*verb, tokens.all(), words, context)? {
-                return Ok(Statement::Command(Command::Configure(Box::new(configure))));
+            if let Some(command) = configure::parse(*verb, tokens.all(), words, context)? {
+                return Ok(Statement::Command(command));
             }
         }
         Some((Head { grammar: Grammar::Change(parse), .. }, words)) => {

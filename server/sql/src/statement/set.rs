@@ -17,6 +17,7 @@ use unum_proto::model::SqlSession;
 
 use super::column_names::ColumnNames;
 use super::select::Select;
+use super::transaction;
 use crate::syntax::complexity;
 use crate::syntax::cursor::Cursor;
 use crate::syntax::names::{known_schema, last_part, variable_name};
@@ -153,8 +154,7 @@ impl Assignments<'_, '_> {
         Ok(())
     }
 
-    /// Records session-level transaction characteristics so that clients can read them back. Those for the next
-    /// transaction only are discarded.
+    /// Records a transaction characteristic of the session, or of its next transaction.
     fn transaction(&mut self, statement: &mut Cursor<'_>, is_session: bool) -> Result<(), Error> {
         let (names, value) = if statement.take("ISOLATION") && statement.take("LEVEL") {
             let first = word(statement, "an isolation level")?.to_uppercase();
@@ -170,6 +170,9 @@ impl Assignments<'_, '_> {
             let is_read_only = statement.take("ONLY");
             if !is_read_only && !statement.take("WRITE") {
                 return statement.expected("ONLY or WRITE");
+            }
+            if !is_session {
+                transaction::set_read_only(&mut self.session, is_read_only);
             }
             ([READ_ONLY, "tx_read_only"], Setting::Number(u8::from(is_read_only).to_string()))
         } else {

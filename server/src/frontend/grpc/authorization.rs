@@ -167,7 +167,7 @@ pub(super) fn principal<T>(request: &tonic::Request<T>) -> Result<Principal, Sta
 /// The request's principal and remote address.
 pub(crate) fn requester<T>(request: &tonic::Request<T>) -> Result<Requester, Status> {
     let host = request.remote_addr().map_or_else(String::new, |addr| addr.to_string());
-    Ok(Requester { who: principal(request)?, host, connection: None })
+    Ok(Requester { who: principal(request)?, host, connection: None, keeps_session: true })
 }
 
 /// Creates a `PERMISSION_DENIED` status.

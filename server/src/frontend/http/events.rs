@@ -51,7 +51,7 @@ pub(super) async fn read_request(
             "{path} sends only JSON events; omit format, and accept text/event-stream"
         )));
     }
-    Ok((Requester { who, host: caller.host(), connection: None }, request))
+    Ok((Requester { who, host: caller.host(), connection: None, keeps_session: false }, request))
 }
 
 pub(super) fn resume_token(headers: &HeaderMap) -> Result<Option<ResumeToken>, watch::Error> {

@@ -165,6 +165,8 @@ impl From<query::Error> for Problem {
             query::Error::Killed(_)
             | query::Error::Gone
             | query::Error::ChangeEnded(_)
+            | query::Error::ChangeFailed(_)
+            | query::Error::ChangePending(_)
             | query::Error::ChangeRefused(_) => StatusCode::CONFLICT,
             query::Error::TooMany(_) => StatusCode::TOO_MANY_REQUESTS,
             query::Error::Barrier(_)

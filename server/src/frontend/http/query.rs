@@ -77,7 +77,7 @@ async fn answer(api: &QueryApi, caller: &Caller, request: Request) -> Result<Res
     if interval_ms.is_some() {
         return Err(Problem::wrong("interval_ms applies only to /v1/watch; omit it"));
     }
-    let requester = Requester { who, host: caller.host(), connection: None };
+    let requester = Requester { who, host: caller.host(), connection: None, keeps_session: false };
     let (head, mut parts) = api.queries.execute(query, requester).await?.head().await?;
     let mut written = ResultEncoder::begin(format, bigint, &head)?;
     let mut headers = known_first(&head);

@@ -130,8 +130,11 @@ async fn report(
         Problem::wrong(why).with_status(StatusCode::TOO_MANY_REQUESTS)
     })?;
 
-    let sql =
-        LocalSql { queries: api.queries, requester: Requester { who, host: caller.host(), connection: None }, user };
+    let sql = LocalSql {
+        queries: api.queries,
+        requester: Requester { who, host: caller.host(), connection: None, keeps_session: false },
+        user,
+    };
     let mut ignore_progress = |_| {};
     let report = tokio::time::timeout(TIMEOUT, unum_report::collect(&sql, &request, &mut ignore_progress)).await;
     let report = report.map_err(|_| {

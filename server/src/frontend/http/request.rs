@@ -2,6 +2,7 @@
 //!
 //! A request is either a JSON object, or SQL in the body with options in the query string.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -32,6 +33,9 @@ const REFUSED_BYTES_MAX: usize = 8 * MESSAGE_BYTES_MAX;
 
 /// The header that makes a change idempotent.
 const CHANGE_KEY: &str = "idempotency-key";
+
+/// The header with which a client says that its caller expects to commit or roll back.
+const AUTOCOMMIT: &str = "unum-autocommit";
 
 const CHANGE_KEY_BYTES_MAX: usize = 1024;
 
@@ -109,7 +113,15 @@ impl ParsedRequest {
         }
         query.parameters = params.into_iter().map(value).collect::<Result<_, _>>()?;
         query.min_revision = said.min_revision;
-        let variables = reads_only.then(|| (unum_sql::READ_ONLY.to_owned(), "1".to_owned())).into_iter().collect();
+        let mut variables = BTreeMap::new();
+        if reads_only {
+            variables.insert(unum_sql::READ_ONLY.to_owned(), "1".to_owned());
+        }
+        match head.headers.get(AUTOCOMMIT).map(HeaderValue::as_bytes) {
+            None | Some(b"1") => {}
+            Some(b"0") => drop(variables.insert(unum_sql::AUTOCOMMIT.to_owned(), "0".to_owned())),
+            Some(_) => return Err(Problem::wrong(format!("the header {AUTOCOMMIT} must be 0 or 1"))),
+        }
         query.session = SqlSession::new(said.schema, variables, Vec::new()).map_err(wrong)?;
         if let Some(key) = change_key(&head.headers)? {
             // Hash the header, which may be binary or longer than a change key.

@@ -31,11 +31,14 @@ pub(super) enum Format {
     Json,
     /// One JSON object per row, each on its own line.
     Ndjson,
-    /// RFC 4180 with a header row. NULL is an empty field, and an empty string is quoted.
+    /// RFC 4180 with a header row. NULL is an empty field, and an empty string is quoted. Formulas are escaped.
     Csv,
-    /// CSV in which spreadsheet formulas and control characters are escaped.
+    /// CSV in which control characters are escaped too, and every string that starts like a formula.
     #[serde(rename = "csv-safe")]
     CsvSafe,
+    /// CSV in which nothing is escaped.
+    #[serde(rename = "csv-raw")]
+    CsvRaw,
     /// A stream of Arrow IPC.
     Arrow,
 }
@@ -78,7 +81,7 @@ impl Format {
 
     /// The media type. CSV includes the charset, because some clients otherwise assume Latin-1.
     pub(super) fn media(self) -> &'static str {
-        if matches!(self, Self::Csv | Self::CsvSafe) {
+        if matches!(self, Self::Csv | Self::CsvSafe | Self::CsvRaw) {
             return "text/csv; charset=utf-8";
         }
         MEDIA.iter().find(|(format, _)| *format == self).map_or("", |(_, media)| media)
@@ -141,6 +144,7 @@ impl ResultEncoder {
         let syntax = match format {
             Format::Csv => Syntax::Csv,
             Format::CsvSafe => Syntax::CsvSafe,
+            Format::CsvRaw => Syntax::CsvRaw,
             // Arrow does not use the row writer.
             Format::Json | Format::Ndjson | Format::Arrow => Syntax::Json,
         };
@@ -226,7 +230,7 @@ impl ResultEncoder {
                 self.out.extend_from_slice(b"\n],\"error\":");
                 self.out.extend_from_slice(&why.to_json());
             }
-            Format::Ndjson | Format::Csv | Format::CsvSafe | Format::Arrow => {}
+            Format::Ndjson | Format::Csv | Format::CsvSafe | Format::CsvRaw | Format::Arrow => {}
         }
     }
 

@@ -172,6 +172,8 @@ pub(crate) fn number_and_state(error: &query::Error) -> (u16, &'static [u8; 5]) 
         query::Error::Barrier(_)
         | query::Error::ChangeUnknown(_)
         | query::Error::KillUnknown(_)
+        | query::Error::ChangeFailed(_)
+        | query::Error::ChangePending(_)
         | query::Error::ChangeRefused(_)
         | query::Error::KillFailed { .. } => (1105, GENERAL),
     }

@@ -106,7 +106,12 @@ impl<'a> Session<'a> {
         (host, shown, both): (IpAddr, Option<Principal>, CapabilityFlags),
         guest: AuthenticatedClient,
     ) -> Self {
-        let requester = Requester { who: guest.who, host: host.to_string(), connection: Some(connection.id()) };
+        let requester = Requester {
+            who: guest.who,
+            host: host.to_string(),
+            connection: Some(connection.id()),
+            keeps_session: true,
+        };
         connection.set_user(&guest.user, &requester.host);
         wire.admit();
         Self {

@@ -20,6 +20,8 @@ pub(crate) struct Requester {
     pub host: String,
     /// The ID of the client's connection, if it has one.
     pub connection: Option<QueryId>,
+    /// Whether the client's next statement runs in the session that this one leaves.
+    pub keeps_session: bool,
 }
 
 impl Requester {

@@ -38,7 +38,7 @@ pub(crate) enum BackupError {
     #[error(transparent)]
     Denied(#[from] Denied),
     /// The history is incomplete on this replica.
-    #[error("cannot back up the history: {0}; retry later or try another replica")]
+    #[error("cannot back up the history: {0}; retry later, try another replica, or pass --no-history")]
     History(String),
     /// The temporary file could not be written.
     #[error("the backup cannot be written to the replica's own disk: {0}; check that disk, or use another replica")]
@@ -53,12 +53,13 @@ pub(crate) struct BackupService {
     scratch: PathBuf,
     places: Arc<Semaphore>,
     history: HistoryService,
+    is_encrypted_at_rest: bool,
 }
 
 impl BackupService {
     /// Creates a service that keeps its temporary files in `scratch`.
-    pub(crate) fn new(group: Group, scratch: PathBuf, history: HistoryService) -> Self {
-        Self { group, scratch, places: Arc::new(Semaphore::new(CONCURRENT_BACKUPS_MAX)), history }
+    pub(crate) fn new(group: Group, scratch: PathBuf, history: HistoryService, is_encrypted_at_rest: bool) -> Self {
+        Self { group, scratch, places: Arc::new(Semaphore::new(CONCURRENT_BACKUPS_MAX)), history, is_encrypted_at_rest }
     }
 
     /// Backs up the catalog at one revision, which includes all acknowledged writes unless `stale` is set. Permission
@@ -94,6 +95,7 @@ impl BackupService {
             nodes: state.nodes.len() as u64,
             tables: state.tables.len() as u64,
             is_secured: *by != Principal::Anybody,
+            is_encrypted_at_rest: self.is_encrypted_at_rest,
         };
         let source = Source::State(state, self.scratch.clone());
         Ok(Backup { header, source, archive, place: Arc::new(place) })

@@ -1,7 +1,7 @@
 //! Defragmentation: reclaims disk space by rewriting a store that is much larger than its live data.
 //!
 //! sled reuses free space but never returns it to the file system. The rewrite is skipped if the current write load
-//! would soon use the reclaimed space again.
+//! would soon use the reclaimed space again, unless disk space is short.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const SPACE_AMPLIFICATION: u64 = 2;
 /// Compact only if the current load would not refill the reclaimed space within this many intervals.
 const INTERVALS: u64 = 60;
 
-/// Disk space that must remain free in addition to the new store.
+/// Disk space that must remain free in addition to the new store, unless that is over a quarter of the free space.
 const FREE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// Delay before retrying an abandoned compaction.
@@ -49,14 +49,18 @@ pub(crate) async fn run(group: Group, disk: DiskSpace, spare_bytes: Tunable<u64>
     loop {
         let spare = spare_bytes.get();
         ticker::next(if spare == 0 { EAGER_INTERVAL } else { POLL_INTERVAL }).await;
+        let is_short = disk.exhausted().is_some();
+        group.set_short_of_disk(is_short);
+
         let (logged, end) = group.logged_after(last);
         last = end;
         let Some(needed) = group.needed_bytes() else { continue };
         let Some(taken) = group.store_bytes().await else { return };
         let gain = taken.saturating_sub(size_limit(needed, spare, last_rewrite));
-        let is_worth_it = gain > if spare == 0 { 0 } else { INTERVALS * logged };
+        let is_worth_it = gain > if spare == 0 || is_short { 0 } else { INTERVALS * logged };
         // The old and new stores coexist during compaction.
-        if !is_worth_it || disk.free_bytes() < SPACE_AMPLIFICATION * needed + FREE_BYTES {
+        let free = disk.free_bytes();
+        if !is_worth_it || free < SPACE_AMPLIFICATION * needed + FREE_BYTES.min(free / 4) {
             continue;
         }
         tracing::info!(taken, needed, "compacting the store to reclaim disk space");

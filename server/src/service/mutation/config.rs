@@ -28,6 +28,9 @@ use crate::service::error::Error;
 
 const MOVES: &str = "node configuration kept changing while the target nodes were being selected";
 
+/// Desired values may take this fraction of the catalog's quota, so that they cannot keep nodes out.
+const DESIRED_QUOTA_DIVISOR: u64 = 4;
+
 fn refused(why: String) -> Error {
     Error::ChangeRefused(why)
 }
@@ -90,6 +93,9 @@ async fn attempts(
                 continue;
             }
         };
+        if matches!(configure.what, ConfigOperation::Set { .. } | ConfigOperation::Update { .. }) {
+            check_quota(author, &state, &draft)?;
+        }
         if let (ConfigOperation::Resume(change), false) = (&configure.what, configure.options.force) {
             config_outcome::check_canaries(&state, *change)?;
         }
@@ -118,6 +124,24 @@ async fn attempts(
         tokio::time::sleep(PAUSE).await;
     }
     Err(Error::ChangeUnknown(last))
+}
+
+/// Refuses a change that makes the desired values outgrow their share of the catalog.
+fn check_quota(author: &Author<'_>, before: &State, after: &State) -> Result<(), Error> {
+    let limit = author.group.cluster_capacity(author.own.limits.get().catalog_bytes) / DESIRED_QUOTA_DIVISOR;
+    // This avoids a scan of all values.
+    if after.bytes() <= limit {
+        return Ok(());
+    }
+
+    let bytes = after.desired_bytes();
+    if bytes <= limit || bytes <= before.desired_bytes() {
+        return Ok(());
+    }
+    Err(refused(format!(
+        "the values set through SQL would take {bytes} bytes, but their quota is {limit}, a quarter of the catalog's; \
+         remove some with RESET CONFIG, or raise limits.catalog_bytes_max"
+    )))
 }
 
 /// Waits until the change has an outcome or `until` passes, updating `made` to the latest state.
@@ -176,16 +200,19 @@ async fn proposal(
     let wish = match wish {
         ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce } => {
             let is_staged = canaries.is_some() || configure.options.rollout.is_some();
-            let (assignments, idle) = idle_services::split(sealer, assignments, is_staged)?;
-            check_replicas(author.own, state, &assignments)?;
-            warnings.extend(super::shared_settings::check(state, &assignments, is_staged)?);
-            let mut assignments = sealer.seal(assignments).map_err(refused)?;
-            assignments.extend(idle);
-            let set = ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce };
             let is_by_type = matches!(
                 &configure.what,
                 ConfigOperation::Set { chosen: NodeSelector::All | NodeSelector::Type(_), .. }
             );
+            let (assignments, mut of_services) = idle_services::split(sealer, assignments, is_staged)?;
+            if is_by_type && !sealer.may_be_plain {
+                of_services.extend(idle_services::secrets_for_later_nodes(sealer, &assignments)?);
+            }
+            check_replicas(author.own, state, &assignments)?;
+            warnings.extend(super::shared_settings::check(state, &assignments, is_staged)?);
+            let mut assignments = sealer.seal(assignments).map_err(refused)?;
+            assignments.extend(of_services);
+            let set = ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce };
             if is_by_type { set.for_types() } else { set }
         }
         rollback @ ConfigIntent::Rollback { .. } => rollback,

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use unum_catalog::State;
 use unum_catalog::config::rollout::reason_of;
 use unum_catalog::config::{Phase, Setting, Target, TargetState};
 use unum_catalog::pushed_rows::rows;
+use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::schemas::current::SOURCE_PROBLEMS;
 use unum_proto::stored::{Rollout, RolloutState, TargetDetails};
@@ -33,7 +33,7 @@ pub(super) fn is_awaited(state: &State, change: ChangeId, pending: &mut Option<S
     if let Some(rollout) = state.active_rollout(change) {
         return !rollout.is_paused && rollout.state() != RolloutState::Untested && !is_inconclusive(rollout);
     }
-    let change = state.rollout(change).and_then(|rollout| rollout.rollback).map_or(change, ChangeId::from);
+    let change = rollback_of(state, change).unwrap_or(change);
     let Some(targets) = state.config.targets.get(&change) else { return false };
     let rest = pending.take().into_iter().flat_map(|setting| targets.range(setting..));
     // Finish with all targets, because an earlier one can become pending again.
@@ -80,13 +80,7 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
     if configure.options.wait.is_none() {
         return Vec::from_iter(kept_after_cancel(state, configure).map(Diagnostic::other));
     }
-    let rollback = rollout.and_then(|rollout| rollout.rollback).map(ChangeId::from);
-    let verdict = rollout.and_then(|rollout| verdict(state, change, rollout));
-    let own =
-        failure(state, change).map(|why| format!("{why}; correct the value or the cause, and repeat the statement"));
-    let failures = [verdict, own, rollback.and_then(|rollback| failure(state, rollback))];
-    let failures: Vec<_> = failures.into_iter().flatten().collect();
-    let latest = rollback.unwrap_or(change);
+    let latest = rollback_of(state, change).unwrap_or(change);
     let mut notes = by_node(state, latest, |setting, target| match target.state {
         TargetState::Pending => Some(still_pending(state, latest, setting)),
         TargetState::Decided(ConfigOutcome::NeedsRestart) => {
@@ -103,12 +97,41 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
     notes.extend(kept_after_cancel(state, configure));
     let completed = rollout.filter(|rollout| rollout.state() == RolloutState::Completed && !rollout.reason.is_empty());
     notes.extend(completed.map(|rollout| rollout.reason.clone()));
-    let failed = (!failures.is_empty()).then(|| format!("the change did not succeed: {}", failures.join("; ")));
-    failed
-        .map(|message| Diagnostic::new(DiagnosticCode::ChangeFailed, message))
-        .into_iter()
-        .chain(notes.into_iter().map(Diagnostic::other))
-        .collect()
+    notes.into_iter().map(Diagnostic::other).collect()
+}
+
+/// The outcome of `WAIT`. A node that is not up does not fail it, because it gets the value when it returns.
+pub(super) fn check_outcome(state: &State, change: ChangeId) -> Result<(), Error> {
+    let verdict = state.rollout(change).and_then(|rollout| verdict(state, change, rollout));
+    let own =
+        failure(state, change).map(|why| format!("{why}; correct the value or the cause, and repeat the statement"));
+    let is_running = state.active_rollout(change).is_some() && is_awaited(state, change, &mut None);
+    if let (Some(verdict), None, true) = (&verdict, &own, is_running) {
+        return Err(Error::ChangePending(verdict.clone()));
+    }
+
+    let failures = [verdict, own, rollback_of(state, change).and_then(|rollback| failure(state, rollback))];
+    let failures: Vec<_> = failures.into_iter().flatten().collect();
+    if !failures.is_empty() {
+        return Err(Error::ChangeFailed(failures.join("; ")));
+    }
+
+    let is_up = |setting: &Setting| state.nodes.get(&setting.node).is_some_and(|node| node.status == NodeStatus::Up);
+    let mut pending =
+        targets(state, change).filter(|(setting, target)| target.state == TargetState::Pending && is_up(setting));
+    let Some((first, _)) = pending.next() else { return Ok(()) };
+    Err(Error::ChangePending(format!(
+        "{} of {} settings of change {change} are pending on running nodes ({}: {})",
+        1 + pending.count(),
+        targets(state, change).count(),
+        first.node,
+        still_pending(state, change, first),
+    )))
+}
+
+/// The change with which the guard has rolled back a rollout.
+fn rollback_of(state: &State, change: ChangeId) -> Option<ChangeId> {
+    state.rollout(change)?.rollback.map(ChangeId::from)
 }
 
 fn still_pending(state: &State, change: ChangeId, setting: &Setting) -> String {

@@ -1,5 +1,7 @@
 //! `SET CONFIG` for services that have no nodes. Their declarations take the place of the nodes' settings.
 
+use std::collections::BTreeSet;
+
 use unum_catalog::State;
 use unum_catalog::config::{Assignment, Sealer};
 use unum_proto::model::{ChangeId, NodeName};
@@ -48,26 +50,51 @@ pub(super) fn is_secret(sealer: Sealer<'_>, assignment: &Assignment) -> bool {
     })
 }
 
-/// Separates the assignments for nodes from those for idle services. Stages and encrypted secrets need nodes, so such a
-/// statement leaves out the idle services, or fails if it has no others.
+/// Separates the assignments for nodes from those for idle services, whose secrets it encrypts. Stages need nodes and
+/// secrets need keys, so a statement leaves out the services that lack them, or fails if it has no others.
 pub(super) fn split(
     sealer: Sealer<'_>,
     assignments: Vec<Assignment>,
     is_staged: bool,
 ) -> Result<(Vec<Assignment>, Vec<Assignment>), Error> {
     let (of_nodes, idle): (Vec<_>, Vec<_>) = assignments.into_iter().partition(|one| !one.nodes.is_empty());
-    let (left_out, idle): (Vec<_>, Vec<_>) =
-        idle.into_iter().partition(|one| is_staged || (!sealer.may_be_plain && is_secret(sealer, one)));
-    let mut left_out = left_out.iter().filter_map(Assignment::service_key);
-    let Some((name, key)) = left_out.find(|(_, key)| of_nodes.iter().all(|one| one.key != *key)) else {
-        return Ok((of_nodes, idle));
-    };
-    Err(Error::ChangeRefused(match is_staged {
-        true => format!("type {name} has no nodes on which to test {key}; start some, or omit CANARY and ROLLOUT"),
-        false => {
-            format!("{key} is a secret, which is encrypted for each node, but type {name} has none; start them first")
+    let mut of_services = Vec::new();
+    for assignment in idle {
+        let (Some(name), Some(value)) = (assignment.service_key(), assignment.value.plain()) else { continue };
+        let kept = if is_staged {
+            Vec::new()
+        } else if !sealer.may_be_plain && is_secret(sealer, &assignment) {
+            sealer.seal_for_service(&name, value).map_err(Error::ChangeRefused)?
+        } else {
+            vec![assignment]
+        };
+
+        let (node_type, key) = name;
+        if kept.is_empty() && of_nodes.iter().all(|one| one.key != key) {
+            return Err(Error::ChangeRefused(if is_staged {
+                format!("type {node_type} has no nodes on which to test {key}; start some, or omit CANARY and ROLLOUT")
+            } else {
+                format!("{key} is a secret, but type {node_type} has no key to encrypt it with; start one of its nodes")
+            }));
         }
-    }))
+        of_services.extend(kept);
+    }
+    Ok((of_nodes, of_services))
+}
+
+/// Encrypts the secrets that `of_nodes` give to services once more, for the nodes that start later.
+pub(super) fn secrets_for_later_nodes(sealer: Sealer<'_>, of_nodes: &[Assignment]) -> Result<Vec<Assignment>, Error> {
+    let mut sealed = Vec::new();
+    for Assignment { key, value, nodes } in of_nodes {
+        let Some(value) = value.plain().filter(|value| sealer.is_secret(key, value, nodes)) else { continue };
+        for node_type in nodes.iter().map(|node| &node.node_type).collect::<BTreeSet<_>>() {
+            let name = (node_type.clone(), key.clone());
+            if sealer.state.declaration(&name).is_some() {
+                sealed.extend(sealer.seal_for_service(&name, value).map_err(Error::ChangeRefused)?);
+            }
+        }
+    }
+    Ok(sealed)
 }
 
 /// Explains the empty result of a change that has no targets.

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use unum_common::tunable::Tunable;
 use unum_proto::model::{Invalid, NodeKey};
+
+use crate::service::ingest::quota::Limits;
 
 /// Validates new values, given a replica's current settings.
 type ValueValidator = fn(&BTreeMap<&str, &str>, &[(&str, &str)]) -> Result<(), Invalid>;
@@ -19,4 +22,6 @@ pub(crate) struct LocalReplica {
     pub would_take: ValueValidator,
     /// Checks that the replicas' settings are compatible with each other.
     pub go_together: ClusterValidator,
+    /// Its quotas.
+    pub limits: Tunable<Limits>,
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 use unum_catalog::change::CatalogChange;
 use unum_catalog::rbac::{AccountChange, Denied, Rights};
-use unum_catalog::{State, rules, views};
-use unum_proto::model::{Change, ChangeRequest, Diagnostic, Principal};
+use unum_catalog::{Proposal, State, rules, views};
+use unum_proto::model::{Change, ChangeRequest, Diagnostic, NodeKey, Principal};
 use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
 use unum_raft::ProposeError;
-use unum_sql::configure::{ConfigOperation, Configure, outcome_read};
+use unum_sql::configure::{ConfigOperation, Configure, Reset, outcome_read};
 use unum_sql::statement::history::{HistoryStatement, sample_read};
 use unum_sql::{Engine, KillSession, Read, ReadContext, ViewChange};
 
@@ -108,6 +108,25 @@ impl<T: StatementTask> Mutation<'_, T> {
         Ok(Reply::done(&changed, warnings))
     }
 
+    /// `SET CONFIG … = DEFAULT`, which is `RESET CONFIG` for nodes that then return to their default.
+    pub(in crate::service) async fn restore_default(&self, reset: Reset) -> Result<Reply, Error> {
+        let Reset { nodes, key, change_key } = reset;
+        let state = self.author.group.read_barrier(self.author.deadline).await?;
+        let change = CatalogChange::ForgetSetting { nodes: nodes.clone(), key: key.clone() };
+        // Authorize first, because the error reveals that a node has the setting.
+        let proposal = Proposal::change(0, String::new(), change.clone());
+        state.draft(&proposal.by(&self.author.asker.who, &self.author.roles())).map_err(unum_sql::Error::from)?;
+
+        let keeps_value = |node: &&NodeKey| !state.follows_type(node) && state.config_key(node, &key).is_some();
+        if let Some(node) = state.nodes.keys().filter(|node| nodes.mean(node)).find(keeps_value) {
+            return Err(Error::ChangeRefused(format!(
+                "node {node} cannot return {key} to its default; set the value itself, run ROLLBACK CHANGE id, or \
+                 write 'default' in quotes to send that word"
+            )));
+        }
+        self.change_catalog(&change, change_key.as_deref(), false).await
+    }
+
     pub(in crate::service) async fn change_views(&self, change: &ViewChange) -> Result<Reply, Error> {
         let check = |view| self.engine.check_view_change(change, Arc::new(view), &self.handle().memory);
         let mut reply = self.change_checked(views::permit, check).await?;
@@ -194,6 +213,7 @@ impl<T: StatementTask> Mutation<'_, T> {
             self.task.extend_time_limit(wait);
             self.task.acknowledge().await?;
             config::wait_for_nodes(&self.author, &mut made, Instant::now() + wait).await;
+            config_outcome::check_outcome(&made.state, made.change)?;
         }
 
         let mut warnings: Vec<_> = made.warnings.into_iter().map(Diagnostic::other).collect();

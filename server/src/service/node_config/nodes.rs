@@ -1,5 +1,6 @@
 //! Delivery of configuration changes to the nodes connected to this replica, and handling of their reports.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -55,10 +56,19 @@ impl ConfigService {
         let first = cursor.updates.is_none();
         let updates = cursor.updates.get_or_insert_with(|| self.group.setting_updates(node));
         loop {
+            // The key comes first, because the catalog accepts a report on a secret only from a node that can read it.
+            if let Some(own) = &mut cursor.sealing
+                && own.key_status(&self.group.state_reader().newest(), node) == KeyStatus::Lacking
+            {
+                own.is_told = self.seal_to(&own.by, node, own.key).await;
+            }
+
             let previous = cursor.process;
             // Drop the state before the unbounded wait, or it would keep replaced data in memory.
             let (revision, mut values, mut settled, unconfirmed, sealing) = {
                 let state = self.group.state_reader().newest();
+                let sealing = cursor.sealing.as_mut().map(|own| own.key_status(&state, node));
+                let state = as_seen_with(state, node, cursor.sealing.as_ref().map(|own| own.key));
                 cursor.process = Process::of(&state, node);
                 let mut values = state.requested_values(node, first);
                 values.retain(|value| !state.is_target_held(value.change, &Setting::new(node, &value.key)));
@@ -67,7 +77,7 @@ impl ConfigService {
                     values,
                     cursor.settled.is_some().then(|| state.current_values(node)),
                     cursor.unconfirmed.is_some().then(|| state.unconfirmed_changes(node)),
-                    cursor.sealing.as_mut().map(|own| own.key_status(&state, node)),
+                    sealing,
                 )
             };
             // A node without a sealing key cannot decrypt secrets and would apply them literally.
@@ -86,9 +96,6 @@ impl ConfigService {
                 cursor.values.clone_from(&values);
                 (cursor.settled, cursor.unconfirmed) = (settled, unconfirmed);
                 return (revision, values);
-            }
-            if let (Some(own), Some(KeyStatus::Lacking)) = (&mut cursor.sealing, sealing) {
-                own.is_told = self.seal_to(&own.by, node, own.key).await;
             }
             let is_settled = matches!(sealing, None | Some(KeyStatus::Known));
             tokio::select! {
@@ -122,6 +129,7 @@ impl ConfigService {
         &self,
         node: &NodeKey,
         keys: &[String],
+        sealing_key: Option<SealingKey>,
     ) -> Result<(u64, Vec<DesiredValue>, Vec<String>), ProposeError> {
         if keys.len() > READ_KEYS_MAX {
             return Err(ProposeError::Refused(format!(
@@ -131,6 +139,7 @@ impl ConfigService {
         }
         let state = self.group.read_barrier(Instant::now() + READ_TIMEOUT).await;
         let state = state.map_err(|error| ProposeError::Unavailable(error.to_string()))?;
+        let state = as_seen_with(state, node, sealing_key);
         let values = state.initial_values(node, keys.iter().map(String::as_str).collect());
         let missing = keys.iter().filter(|key| state.missing_secret(&Setting::new(node, key)).is_some());
         Ok((state.revision, values, missing.cloned().collect()))
@@ -199,6 +208,14 @@ impl ConfigService {
 
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         self.group.state_reader().newest().level()
+    }
+}
+
+/// The state with `key` as the node's sealing key, which decides what secrets it inherits.
+fn as_seen_with(state: Arc<State>, node: &NodeKey, key: Option<SealingKey>) -> Arc<State> {
+    match key {
+        Some(key) if state.config.sealing_keys.get(node) != Some(&key) => Arc::new(state.with_sealing_key(node, key)),
+        _ => state,
     }
 }
 
@@ -293,8 +310,6 @@ impl Sealing {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use unum_raft::test_util::group_of_one;
 
     use super::*;

@@ -21,7 +21,7 @@ use crate::service::mutation::{AttemptLog, Author, kill};
 
 impl QueryTask {
     pub(super) async fn run_command(&self, command: Command) -> Result<(), Error> {
-        let mutation = self.mutation();
+        let (mutation, session) = (self.mutation(), transaction::implicitly_committed(&command, &self.query.session));
         let Reply { revision, mut warnings, rows } = match command {
             Command::Nothing { why, session } => {
                 return self
@@ -42,12 +42,13 @@ impl QueryTask {
             Command::Change { change, change_key, force } => {
                 mutation.change_catalog(&change, change_key.as_deref(), force).await?
             }
+            Command::RestoreDefault(reset) => mutation.restore_default(reset).await?,
             Command::Administer(change) => mutation.administer(change).await?,
         };
-        let Some((state, read)) = rows else { return self.done_at(revision, warnings, None).await };
+        let Some((state, read)) = rows else { return self.done_at(revision, warnings, session).await };
         let mut execution = self.execute(state, &read).await?;
         execution.head.coverage.warnings.append(&mut warnings);
-        self.send_rows(execution, revision).await
+        self.send_rows(execution, revision, session).await
     }
 
     fn mutation(&self) -> Mutation<'_, Self> {

@@ -43,9 +43,12 @@ impl ErrorCode {
             Error::Sql(unum_sql::Error::Unavailable(_)) => Self::Unavailable,
             Error::Gone | Error::ChangeEnded(_) | Error::KillUnknown(_) => Self::Cancelled,
             Error::ChangeUnknown(_) => Self::Unknown,
-            Error::Interrupted(_) | Error::Killed(_) | Error::KillFailed { .. } | Error::ChangeRefused(_) => {
-                Self::Aborted
-            }
+            Error::Interrupted(_)
+            | Error::Killed(_)
+            | Error::KillFailed { .. }
+            | Error::ChangeRefused(_)
+            | Error::ChangeFailed(_)
+            | Error::ChangePending(_) => Self::Aborted,
             Error::NoQuery(_) => Self::InvalidArgument,
             Error::Sql(
                 unum_sql::Error::Invalid(_)

@@ -69,7 +69,8 @@ impl QueryService {
         let mut query = Query::new(format!("rule {name}"), limits.wall_time.as_millis() as u32)
             .map_err(|e| Error::internal(e.to_string()))?;
         (query.user, query.memory_bytes_max) = (rule.owner.clone(), limits.memory_bytes);
-        let requester = Requester { who: rules::owner(rule)?, host: query.sql.clone(), connection: None };
+        let requester =
+            Requester { who: rules::owner(rule)?, host: query.sql.clone(), connection: None, keeps_session: false };
         let tracked = self.replica.log.begin_rule(self.replica.request(&query, &requester));
         let result = self.run_rule(rule, sample, (&query, &requester), tracked.query()).await;
         tracked.withdraw();

@@ -283,6 +283,7 @@ mod tests {
                 node: NodeKey::of_replica(1.into()),
                 would_take: |_, _| Ok(()),
                 go_together: |_, _| Ok(()),
+                limits: crate::config::Tunables::new(&crate::config::File::default()).limits,
             };
             let (group, dir) = (group_of_one().await, tempfile::tempdir().unwrap());
             let disk = unum_common::disk::DiskSpace::new(dir.path(), Tunable::new(0));
@@ -298,7 +299,8 @@ mod tests {
         let threads = &service.threads;
         let mut query = Query::new("SELECT sleep(60)".to_owned(), 60_000).unwrap();
         query.consistency = Consistency::Stale;
-        let requester = Requester { who: Principal::Anybody, host: "h".to_owned(), connection: None };
+        let requester =
+            Requester { who: Principal::Anybody, host: "h".to_owned(), connection: None, keeps_session: false };
         let (_, mut parts) = service.execute(query, requester).await.unwrap().head().await.unwrap();
 
         threads.reads.close();

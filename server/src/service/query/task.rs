@@ -13,7 +13,7 @@ use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{Diagnostic, Query, ResultFooter, SqlSession};
-use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows};
+use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows, transaction};
 
 use super::lifecycle::{ResultMode, fail};
 use super::lookup::QueryStage;
@@ -134,6 +134,8 @@ impl QueryTask {
 
     /// Records the statement's outcome in the audit log.
     fn record(&self, ran: Result<(), &Error>) {
+        // The statement itself has committed, whatever the nodes make of its change.
+        let ran = if matches!(ran, Err(Error::ChangeFailed(_) | Error::ChangePending(_))) { Ok(()) } else { ran };
         let outcome = match ran {
             Ok(()) if self.handle.is_audit_committed() => Outcome::Committed,
             Ok(()) => Outcome::Done,
@@ -163,10 +165,7 @@ impl QueryTask {
         if self.result_mode == ResultMode::WatchedRows && !matches!(prepared.action, Action::Read(_)) {
             return Err(unum_sql::watch::not_a_select().into());
         }
-        if prepared.changes() && query.session.variables.get(unum_sql::READ_ONLY).is_some_and(|set| set == "1") {
-            let why = "this statement makes changes and cannot run in a read-only session or request (transaction_read_only); run it in a new `unum sql` session, or with HTTP POST";
-            return Err(unum_sql::Error::ReadsOnly(why.to_owned()).into());
-        }
+        transaction::check(&prepared, &query.session, self.requester.keeps_session)?;
         Ok(prepared)
     }
 
@@ -230,7 +229,7 @@ impl QueryTask {
             self.replica.log.acquire_slot(&self.handle)?;
         }
         let revision = state.revision;
-        self.send_rows(self.execute(state, read).await?, revision).await
+        self.send_rows(self.execute(state, read).await?, revision, None).await
     }
 
     /// Plans a read over one state, and starts it.
@@ -250,11 +249,16 @@ impl QueryTask {
     }
 
     /// Sends the result rows, as one event if they are ready quickly.
-    pub(super) async fn send_rows(&self, execution: Execution, revision: u64) -> Result<(), Error> {
+    pub(super) async fn send_rows(
+        &self,
+        execution: Execution,
+        revision: u64,
+        session: Option<SqlSession>,
+    ) -> Result<(), Error> {
         self.handle.set_stage(SENDS_ROWS);
         let head = Head::new(self.replica.header(revision, &execution.head.coverage), &execution.head);
         let warnings = execution.head.coverage.warnings;
-        let footer = move |rows: usize| self.footer(rows as u64, warnings, None);
+        let footer = move |rows: usize| self.footer(rows as u64, warnings, session);
         let mut stream = match execution.rows {
             Rows::Stream(stream) => stream,
             Rows::Ready(batches) => {

@@ -108,7 +108,8 @@ impl<'a> Reader<'a> {
         let mut query = Query::new(sql, QUERY_TIMEOUT_MS).map_err(|error| Error::internal(error.to_string()))?;
         (query.user, query.session) =
             (self.who.user().map(ToString::to_string).unwrap_or_default(), self.session.clone());
-        let requester = Requester { who: self.who.clone(), host: HOST.to_owned(), connection: None };
+        let requester =
+            Requester { who: self.who.clone(), host: HOST.to_owned(), connection: None, keeps_session: false };
         let _slot = self.slots.acquire().await.map_err(|error| Error::internal(error.to_string()))?;
         let (_, mut parts) = self.queries.execute(query, requester).await?.head().await?;
         let mut rows = Vec::new();

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use chrono::{Local, Utc};
 use clap::error::ErrorKind;
 use clap::{Args, ValueEnum};
+use unum_host::output_file::{OutputFile, Readers};
 use unum_host::terminal;
 use unum_proto::io_error;
 use unum_report::model::{Caveat, Status};
@@ -154,7 +155,8 @@ pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
     let text = unum_report::render(&report, format, Local).map_err(|error| Error::Refused(error.to_string()))?;
     match &args.output {
         Some(path) => {
-            std::fs::write(path, text).map_err(|e| {
+            let write = |mut file: OutputFile| file.write_all(text.as_bytes()).and_then(|()| file.commit());
+            OutputFile::create(path, Readers::Owner).and_then(write).map_err(|e| {
                 Error::Refused(format!("cannot write {}: {}", path.display(), io_error::explain_at(path, &e)))
             })?;
             let count = report.findings.len();

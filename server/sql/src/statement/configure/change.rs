@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use sqlparser::ast::Expr;
+use unum_catalog::change::Nodes;
 use unum_proto::model::ChangeId;
 
 /// A statement that changes configuration.
@@ -43,6 +44,15 @@ pub enum ConfigOperation {
     Cancel(ChangeId),
     /// Restores the values from before a change.
     Rollback(ChangeId),
+}
+
+/// `SET CONFIG … = DEFAULT`.
+#[derive(Debug, Clone)]
+pub struct Reset {
+    pub nodes: Nodes,
+    pub key: String,
+    /// The statement's `CHANGE KEY`.
+    pub change_key: Option<String>,
 }
 
 /// The target nodes of SET CONFIG.

@@ -7,12 +7,12 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 use unum_catalog::config::rollout::STAGES_MAX;
 use unum_proto::model::config::{check_key, check_value};
 use unum_proto::model::limits::{CONFIG_KEY_BYTES_MAX, WAIT_MS_MAX};
-use unum_proto::model::{ChangeId, ConfigType, Diagnostic, DiagnosticCode, MASK};
+use unum_proto::model::{ChangeId, ConfigType, MASK};
 use unum_proto::pki::sealed_secret::Sealed;
 
 use super::change::{Canary, ConfigOperation, NodeSelector, Options, RolloutClause};
 use crate::Error;
-use crate::mysql::{expr, rewrite, warnings};
+use crate::mysql::{expr, rewrite};
 use crate::statement::change_key;
 use crate::syntax::cursor::Cursor;
 use crate::variables::Context;
@@ -34,6 +34,8 @@ pub(super) struct ConfigureParser<'a> {
     tokens: &'a [TokenWithSpan],
     /// The tokens parsed as values, recorded for masking.
     values: Vec<Token>,
+    /// Whether a value was the keyword `DEFAULT`.
+    pub(super) has_default: bool,
 }
 
 impl<'a> ConfigureParser<'a> {
@@ -41,7 +43,7 @@ impl<'a> ConfigureParser<'a> {
     pub(super) fn new(tokens: &'a [TokenWithSpan], words: usize) -> Self {
         let mut cursor = Cursor::new(tokens.to_vec());
         cursor.skip(words);
-        Self { cursor, tokens, values: Vec::new() }
+        Self { cursor, tokens, values: Vec::new(), has_default: false }
     }
 
     /// The id of a change.
@@ -167,18 +169,14 @@ impl<'a> ConfigureParser<'a> {
                 text.clone()
             }
             Token::Word(word) if sign.is_empty() && !nested && !word.value.eq_ignore_ascii_case("null") => {
-                let warn = |message: &str| warnings::add(Diagnostic::new(DiagnosticCode::Other, message));
-                // Warn about `DEFAULT` instead of rejecting it, because it is a valid value of settings such as
-                // `log_error_verbosity`.
-                if word.value.eq_ignore_ascii_case("default") {
-                    let warning = "DEFAULT is sent as text and does not reset the setting; to restore the previous \
-                                   value, use ROLLBACK CHANGE id";
-                    warn(warning);
+                let is_bare = word.quote_style.is_none();
+                self.has_default |= is_bare && word.value.eq_ignore_ascii_case("default");
+                if is_bare && word.value.starts_with('@') {
+                    let why = "a variable cannot be the value of a setting; write the value itself, or bind it to ?";
+                    return Err(Error::Invalid(why.into()));
                 }
-                if word.quote_style.is_none() && word.value.starts_with('@') {
-                    warn("the variable's name is sent as text; write the value itself, or bind it to ?");
-                } else if word.value.starts_with(|c| matches!(c, '\u{2018}'..='\u{201f}')) {
-                    warn("the typographic quotes are sent as part of the value; replace them with '");
+                if is_bare && word.value.starts_with(|c| matches!(c, '\u{2018}'..='\u{201f}')) {
+                    return Err(Error::Invalid("the value has typographic quotes; replace them with '".into()));
                 }
                 word.value.clone()
             }

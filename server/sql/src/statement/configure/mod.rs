@@ -21,11 +21,13 @@ mod rollout_tests;
 use sqlparser::ast::{Expr, SetExpr, Statement as Ast};
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::TokenWithSpan;
+use unum_catalog::change::Nodes;
 use unum_proto::model::ChangeId;
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 
-pub use self::change::{Canary, ConfigOperation, Configure, NodeSelector, Options, RolloutClause};
+pub use self::change::{Canary, ConfigOperation, Configure, NodeSelector, Options, Reset, RolloutClause};
 use self::grammar::ConfigureParser;
+use super::Command;
 use super::select::Select;
 use crate::Error;
 use crate::syntax::complexity;
@@ -55,7 +57,7 @@ pub(super) fn parse(
     tokens: &[TokenWithSpan],
     words: usize,
     context: &Context<'_>,
-) -> Result<Option<Configure>, Error> {
+) -> Result<Option<Command>, Error> {
     // UPDATE is standard SQL, so sqlparser parses it from the first token.
     let mut statement = ConfigureParser::new(tokens, if verb == Verb::Update { 0 } else { words });
     let what = match verb {
@@ -70,6 +72,9 @@ pub(super) fn parse(
         Verb::Rollback => ConfigOperation::Rollback(statement.change()?),
     };
     let options = statement.options()?;
+    if statement.has_default {
+        return reset(what, options).map(|reset| Some(Command::RestoreDefault(reset)));
+    }
     check_options(&what, &options)?;
     let masked = statement.text(true);
     let has_secret = match &what {
@@ -83,7 +88,27 @@ pub(super) fn parse(
         | ConfigOperation::Rollback(_) => false,
     };
     let shown = if has_secret { masked.clone() } else { statement.text(false) };
-    Ok(Some(Configure { what, options, shown, masked }))
+    Ok(Some(Command::Configure(Box::new(Configure { what, options, shown, masked }))))
+}
+
+/// `SET CONFIG … = DEFAULT`.
+fn reset(what: ConfigOperation, mut options: Options) -> Result<Reset, Error> {
+    let change_key = options.change_key.take();
+    match what {
+        ConfigOperation::Set { chosen, mut assignments } if assignments.len() == 1 && options == Options::default() => {
+            let nodes = match chosen {
+                NodeSelector::All => Nodes::All,
+                NodeSelector::Type(name) => Nodes::OfType(name),
+                NodeSelector::Node(name) => Nodes::Named(name),
+            };
+            Ok(Reset { nodes, key: assignments.remove(0).0, change_key })
+        }
+        _ => Err(Error::Invalid(
+            "DEFAULT resets one setting, and takes no options; give it a statement of its own, or write 'default' in \
+             quotes to send that word"
+                .into(),
+        )),
+    }
 }
 
 fn check_options(what: &ConfigOperation, options: &Options) -> Result<(), Error> {
@@ -160,7 +185,12 @@ mod tests {
         let context = Context::new(&session, &limits, "unum/unum_1", "u", 1.into());
         let tokens = Tokenizer::new(&UnumDialect, sql).tokenize_with_location().expect("tokens");
         match heads::find(&tokens) {
-            Some((Head { grammar: Grammar::Configure(verb), .. }, words)) => parse(*verb, &tokens, words, &context),
+            Some((Head { grammar: Grammar::Configure(verb), .. }, words)) => {
+                Ok(parse(*verb, &tokens, words, &context)?.map(|command| match command {
+                    Command::Configure(configure) => *configure,
+                    other => panic!("{other:?}"),
+                }))
+            }
             _ => Ok(None),
         }
     }

@@ -20,6 +20,7 @@ typed_rows! {
     "change_bytes": UInt64, "For the catalog: size of the configuration changes; not part of bytes" => whole.map(State::change_bytes);
     "tombstone_bytes": UInt64, "For the catalog: size of the records of removed nodes; likewise" => whole.map(State::tombstone_bytes);
     "unused_lease_bytes": UInt64, "For the catalog: size of the leases that have no node" => whole.map(State::unused_lease_bytes);
+    "desired_bytes": UInt64, "For the catalog: size of the values set by SET CONFIG, which is limited to a quarter of the quota" => whole.map(State::desired_bytes);
 }
 
 /// One row for the whole catalog, one per address and one per node.

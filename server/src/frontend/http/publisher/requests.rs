@@ -199,7 +199,9 @@ impl From<TableSnapshot> for wire::TableSnapshot {
 pub(super) struct Read {
     pub node: NodeKey,
     pub keys: Vec<String>,
-    /// As in [`Watch`].
+    /// Both keys are as in [`Watch`].
+    #[serde(default, deserialize_with = "from_base64")]
+    pub sealing_key: Vec<u8>,
     #[serde(default, deserialize_with = "from_base64")]
     pub opening_key: Vec<u8>,
 }

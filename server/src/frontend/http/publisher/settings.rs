@@ -38,14 +38,15 @@ pub(super) async fn read(
     request: Request,
 ) -> Result<Response, Problem> {
     let call = api.receive(&caller, request).await?;
-    let requests::Read { node, keys, opening_key } = parse(&call.body)?;
+    let requests::Read { node, keys, sealing_key, opening_key } = parse(&call.body)?;
     let recipient = Recipient::new(&api, &caller, &node, &opening_key)?;
-    let request = wire::SettingsRequest { node: Some((&recipient.node).into()), keys };
+    let sealing_key = recipient.sealing_key(sealing_key)?;
+    let has_key = !sealing_key.is_empty();
+    let request = wire::SettingsRequest { node: Some((&recipient.node).into()), keys, sealing_key };
     let wire::SettingsReply { revision, mut values, mut missing } =
         api.publishing.read_settings(&call.who, request).await?;
     // A client without a key would apply an encrypted value literally.
-    let is_unreadable =
-        |one: &mut wire::ConfigDesiredValue| recipient.opening_key.is_none() && Sealed::of_text(&one.value).is_some();
+    let is_unreadable = |one: &mut wire::ConfigDesiredValue| !has_key && Sealed::of_text(&one.value).is_some();
     missing.extend(values.extract_if(.., is_unreadable).map(|one| one.key));
     let values: Json = values.into_iter().map(|value| recipient.value_to_json(value)).collect();
     Ok(respond(&json!({"revision": revision, "values": values, "missing": missing})))
@@ -60,10 +61,7 @@ pub(super) async fn watch(
     let call = api.receive(&caller, request).await?;
     let requests::Watch { node, sealing_key, opening_key, in_memory } = parse(&call.body)?;
     let recipient = Recipient::new(&api, &caller, &node, &opening_key)?;
-    if recipient.opening_key.is_some() && !sealing_key.is_empty() {
-        return Err(Problem::wrong(OPENING_KEY_MISUSED));
-    }
-    let sealing_key = recipient.opening_key.as_ref().map_or(sealing_key, |key| key.sealing().as_bytes().to_vec());
+    let sealing_key = recipient.sealing_key(sealing_key)?;
     let request =
         wire::ConfigWatchRequest { node: Some((&recipient.node).into()), sealing_key, in_memory, reverts: false };
     let desired = api.publishing.watch(call.who.clone(), request).await?;
@@ -128,6 +126,15 @@ impl Recipient {
             bytes => Some(OpeningKey::try_from(bytes).map_err(invalid)?),
         };
         Ok(Self { node: NodeKey::parse(&node.node_type, &node.id).map_err(invalid)?, opening_key })
+    }
+
+    /// The request's sealing key, or that of its opening key.
+    fn sealing_key(&self, sent: Vec<u8>) -> Result<Vec<u8>, Problem> {
+        match &self.opening_key {
+            Some(_) if !sent.is_empty() => Err(Problem::wrong(OPENING_KEY_MISUSED)),
+            Some(key) => Ok(key.sealing().as_bytes().to_vec()),
+            None => Ok(sent),
+        }
     }
 
     fn to_json(&self, desired: wire::ConfigDesired) -> Json {

@@ -39,7 +39,7 @@ struct Rig {
 }
 
 fn request(sql: &str) -> (Query, Requester) {
-    let requester = Requester { who: Principal::Anybody, host: "h".to_owned(), connection: None };
+    let requester = Requester { who: Principal::Anybody, host: "h".to_owned(), connection: None, keeps_session: false };
     (Query::new(sql.to_owned(), 60_000).unwrap(), requester)
 }
 

@@ -14,7 +14,8 @@ typed_rows! {
     const COLUMNS;
     fn row(state: &State, id: ChangeId, setting: &Setting, target: &Target, stage: Option<u64>) {
         let (facts, details) = (setting_facts(state, setting), state.target_details(id, setting));
-        let (desired, is_open) = (wanted(&target.value, target.secret), target.state.is_open());
+        let value = state.target_value(id, setting, target);
+        let (desired, is_open) = (wanted(&value, target.secret), target.state.is_open());
         let is_set = matches!(target.state, TargetState::Decided(ConfigOutcome::Applied | ConfigOutcome::NeedsRestart));
         let warning = details.filter(|_| is_set).and_then(|details| details.warning.as_deref());
         let delay = details.filter(|_| is_open).and_then(|details| details.delay.as_deref());
