@@ -4,9 +4,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+use unum_proto::model::{Invalid, StoredTable};
 use unum_sdk::Kept;
 
-use crate::{Columns, Format, LinePattern, Options, Reading, RowsPath};
+use crate::{Columns, Existing, Format, LinePattern, Options, Reading, RowsPath};
 
 #[derive(Debug, Clone, Args)]
 pub struct InputArgs {
@@ -43,10 +44,14 @@ pub struct AppendArgs {
     /// pushed.
     #[arg(long)]
     append: bool,
-    /// Retention for --append, as an age (1h) or a row count ('10000 rows'). Repeat the flag to set both. The oldest
-    /// rows are deleted first. Default: as much as the server's limits allow.
-    #[arg(long, value_name = "TIME|ROWS", requires = "append")]
+    /// Retention for --append: an age (1h), a row count ('10000 rows'), or quota for as much as the server's limits
+    /// allow. Repeat the flag to set both an age and a count. The oldest rows are deleted first. The node's first append
+    /// requires it; later ones default to quota.
+    #[arg(long, value_name = "TIME|ROWS|quota", requires = "append")]
     keep: Vec<Keep>,
+    /// Replace the node's rows even if they were appended, or if the input has none of their columns.
+    #[arg(long, conflicts_with = "append")]
+    replace: bool,
 }
 
 /// One retention limit of an append-only table.
@@ -54,29 +59,62 @@ pub struct AppendArgs {
 enum Keep {
     Rows(u64),
     Age(Duration),
+    Quota,
 }
 
 impl FromStr for Keep {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = text.trim().strip_suffix("rows").or_else(|| text.trim().strip_suffix("row"));
-        let rows = number.unwrap_or(text).trim().parse::<u64>();
-        let age = || humantime::parse_duration(text).map(Self::Age);
-        let kept = rows.map(Self::Rows).or_else(|_| age());
+        let text = text.trim();
+        let kept = match text.strip_suffix("rows").or_else(|| text.strip_suffix("row")) {
+            Some(number) => number.trim().parse().ok().map(Self::Rows),
+            None if text == "quota" => Some(Self::Quota),
+            None => humantime::parse_duration(text).ok().map(Self::Age),
+        };
         match kept {
-            Ok(Self::Rows(0)) | Ok(Self::Age(Duration::ZERO)) => Err("retention must be greater than zero".into()),
-            Ok(kept) => Ok(kept),
-            Err(_) => Err("expected a duration such as 1h or a row count such as '10000 rows'".into()),
+            Some(Self::Rows(0) | Self::Age(Duration::ZERO)) => Err("retention must be greater than zero".into()),
+            Some(kept) => Ok(kept),
+            None => Err("expected a duration such as 7d, a row count such as '10000 rows', or quota".into()),
         }
     }
 }
 
 impl AppendArgs {
+    /// Refuses a push that would delete rows, now or later, although no flag says so.
+    ///
+    /// # Errors
+    /// Names the missing flag.
+    pub fn check(&self, stored: &StoredTable) -> Result<(), Invalid> {
+        let rows = stored.appended_rows;
+        if rows > 0 && !self.append && !self.replace {
+            let what = format!("this push would replace the {rows} rows that the node has appended");
+            return Err(Invalid::new(what, "pass --append, or --replace to delete them"));
+        }
+        if rows == 0 && self.append && self.keep.is_empty() {
+            return Err(Invalid::new(
+                "a node's first append must say how long its rows are kept",
+                "pass --keep 30d, --keep '100000 rows', or --keep quota to delete the oldest only when the table is full",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The columns with which the input must agree.
+    pub fn existing(&self, stored: &StoredTable) -> Existing {
+        let mut existing = Existing::default();
+        for known in &stored.columns {
+            existing.add(known.column.clone(), known.has_type, known.is_own);
+        }
+        existing.may_be_replaced = self.replace;
+        existing
+    }
+
     /// The retention of appended rows, or `None` if each push replaces the table.
     pub fn retention(&self) -> Option<Kept> {
         let bound = |kept: Kept, keep: &Keep| match *keep {
             Keep::Rows(rows) => Kept { rows: kept.rows.min(rows), ..kept },
+            Keep::Quota => kept,
             Keep::Age(age) => {
                 let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX).max(1);
                 Kept { age_ms: kept.age_ms.min(age_ms), ..kept }

@@ -12,6 +12,7 @@ use unum_proto::model::Invalid;
 
 use super::comments::Comments;
 use super::error::{at, quoted};
+use super::options::{EmptyRows, Options};
 use super::report::Report;
 use super::sheet::{Cell, Sheet};
 
@@ -36,7 +37,7 @@ type Line<'a> = (u64, &'a str);
 /// Lines that may surround the table without counting toward the row limit.
 const SURROUNDING_LINES_MAX: usize = 1000;
 
-pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
+pub(super) fn read(text: &str, options: &Options, sheet: &mut Sheet) -> Result<(), Invalid> {
     // `ss` prints these two column names without a space between them.
     let text = match text.contains("Address:PortProcess") {
         true => Cow::Owned(text.replacen("Address:PortProcess", "Address:Port Process", 1)),
@@ -52,7 +53,8 @@ pub(super) fn read(text: &str, sheet: &mut Sheet) -> Result<(), Invalid> {
     for (number, line) in (1..).zip(text.lines().map(str::trim_end)) {
         filled += usize::from(!line.is_empty());
         sheet.check_rows(number, filled.saturating_sub(SURROUNDING_LINES_MAX))?;
-        if !line.is_empty() || all.last().is_some_and(|(_, last)| !last.is_empty()) {
+        let is_first_blank = all.last().is_some_and(|(_, last)| !last.is_empty());
+        if !line.is_empty() || (is_first_blank && options.empty_rows != Some(EmptyRows::Skip)) {
             all.push((number, line));
         }
     }
@@ -111,7 +113,7 @@ fn is_unsplit(line: &str) -> bool {
     line.split_whitespace().count() == 1 && line.contains([':', '=', ',', ';', '|'])
 }
 
-/// Warns about comments inside the table, and about rows that a blank or short line has cut off.
+/// Warns about comments inside the table, and refuses to drop rows that a blank or short line has cut off.
 fn check_surroundings(lines: &[Line<'_>], header: Line<'_>, body: &[Line<'_>], report: &mut Report) {
     let mut comments = Comments::default();
     for (number, line) in body {
@@ -123,9 +125,8 @@ fn check_surroundings(lines: &[Line<'_>], header: Line<'_>, body: &[Line<'_>], r
     let end = body.last().unwrap_or(&header).0;
     let mut after = lines.iter().filter(|(number, line)| *number > end && !line.is_empty()).take(2);
     if let Some((number, line)) = after.find(|(_, line)| words(line) >= least && !is_total(line) && !is_rule(line)) {
-        let remedy = "if it is a row, remove the blank or incomplete line above it";
-        report
-            .warn(*number, format_args!("{} is skipped because the table ends on line {end}; {remedy}", quoted(line)));
+        let what = format!("{} looks like a row, but the table ends on line {end}", quoted(line));
+        report.refuse(*number, what, "pass --empty-rows skip to read past blank lines, or remove the other lines");
     }
 }
 

@@ -57,6 +57,12 @@ impl Conversion {
         }
     }
 
+    /// Whether a number would lose digits as a DOUBLE.
+    pub(super) fn rounds(self, entry: Entry<'_>) -> bool {
+        matches!(self.value(entry), Some(Value::Float64(_)))
+            && self.number(entry).is_some_and(|number| !number::fits_double(&number))
+    }
+
     /// The text to parse as a number. Declared columns also accept what inference rejects, such as `007`.
     fn number(self, entry: Entry<'_>) -> Option<Cow<'_, str>> {
         let decimal = self.decimal.filter(|_| entry.kind != Kind::Number);

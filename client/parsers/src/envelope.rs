@@ -1,8 +1,8 @@
 //! Selection of the rows in a JSON object when no path is specified.
 //!
 //! APIs wrap their rows in an envelope such as `{"items": […], "errors": []}`, but a status object with a list has the
-//! same shape. The table's columns decide between the two. A choice without them is a guess, which warns if it drops
-//! values.
+//! same shape. The table's columns decide between the two. A choice without them is a guess, which is refused if it
+//! would drop values.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -161,15 +161,29 @@ pub(super) fn check_list<'a>(
         let what = format!("the response has no rows in {list} and reports a failure in {error}");
         return Err(at(line, what, format!("check the request, or select the rows with --path '{list}[]'")));
     }
-    let doubtful = others(object, key).find(|(other, value)| {
-        let is_other_list = value.is_array() && value.children().any(|element| element.is_object() || is_empty(rows));
-        is_other_list || (is_guess && (has_columns || !is_blank(*value) || is_list_key(*other)))
-    });
+    if is_empty(rows) {
+        check_success(object, line)?;
+    }
+
     let used = step(key);
+    let remedy = format!("pass --path '{used}[]' to confirm, or --path . for the whole object");
+    let is_other_list =
+        |value: Json<'_>| value.is_array() && value.children().any(|one| one.is_object() || is_empty(rows));
+    // A list of a usual name is the rows if the other keys only describe the response.
+    let is_data = |(other, value): &Member<'_>| {
+        is_other_list(*value) || !(is_blank(*value) || (is_list_key(key) && is_envelope_key(*other)))
+    };
+    if let Some((other, _)) = others(object, key).find(is_data).filter(|_| is_guess) {
+        let other = quoted(other.text().trim_matches('"'));
+        return Err(at(line, format!("the rows may be in {used}[], but reading them would drop {other}"), remedy));
+    }
+
+    let doubtful = others(object, key).find(|(other, value)| {
+        is_other_list(*value) || (is_guess && (has_columns || !is_blank(*value) || is_list_key(*other)))
+    });
     let dropped = doubtful.or_else(|| others(object, key).next()).map(|(other, _)| {
         format!(", and keys outside them, such as {}, are dropped", quoted(other.text().trim_matches('"')))
     });
-    let remedy = format!("pass --path '{used}[]' to confirm, or --path . for the whole object");
     let message = format!("the rows are read from {used}[]{}; {remedy}", dropped.unwrap_or_default());
     if doubtful.is_some() || is_error_list {
         report.warn_once("path", line, message);
@@ -177,6 +191,23 @@ pub(super) fn check_list<'a>(
         report.notes.push(message);
     }
     Ok(())
+}
+
+/// Rejects a response without rows that says it has failed, so that it does not empty the table.
+pub(super) fn check_success(response: Json<'_>, line: u64) -> Result<(), Invalid> {
+    let is_failure = |(key, value): &Member<'_>| match name(*key).as_str() {
+        "status" => ["err", "fail"].iter().any(|start| name(*value).starts_with(start)),
+        "success" | "ok" => value.text() == "false",
+        _ => is_error_key(*key) && !is_blank(*value),
+    };
+    match response.is_object().then(|| response.members().find(is_failure)).flatten() {
+        Some((key, _)) => Err(at(
+            line,
+            format!("the response has no rows and reports a failure in {}", step(key)),
+            "check the request",
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Warns if an object that is read as one row seems to wrap a list of rows. If the input has several objects, nested

@@ -2,15 +2,19 @@
 
 use std::collections::HashSet;
 
-use unum_proto::model::{Column, ColumnName, DataType, TableSnapshot, Value};
+use unum_proto::model::{Column, ColumnName, DataType, Invalid, TableSnapshot, Value};
 
 use super::names;
+
+/// The number of columns that an error names.
+const NAMED_MAX: usize = 3;
 
 /// The columns of the target table. By default, none are known.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Existing {
-    pub(super) is_pending: bool,
+    /// Whether input may have none of the node's columns.
+    pub(super) may_be_replaced: bool,
     columns: Vec<Known>,
 }
 
@@ -24,11 +28,6 @@ struct Known {
 }
 
 impl Existing {
-    /// Columns that the caller can look up. Input that depends on them fails with `ParseError::NeedsColumns`.
-    pub fn pending() -> Self {
-        Self { is_pending: true, columns: Vec::new() }
-    }
-
     pub(super) fn declared(columns: &[Column]) -> Self {
         let mut existing = Self::default();
         columns.iter().for_each(|column| existing.add(column.clone(), true, true));
@@ -54,6 +53,19 @@ impl Existing {
     /// Whether no columns are known.
     pub fn is_empty(&self) -> bool {
         self.columns.is_empty()
+    }
+
+    /// Refuses input that has none of the node's columns. It is more likely an error message than new rows.
+    pub(super) fn check_overlap<'a>(&self, mut read: impl Iterator<Item = &'a ColumnName>) -> Result<(), Invalid> {
+        let own: Vec<_> =
+            self.columns.iter().filter(|known| known.is_own).map(|known| known.column.name.as_str()).collect();
+        if self.may_be_replaced || own.is_empty() || read.any(|name| own.contains(&name.as_str())) {
+            return Ok(());
+        }
+        Err(Invalid::new(
+            format!("the input has none of the node's columns, such as {}", own[..own.len().min(NAMED_MAX)].join(", ")),
+            "check the command that produced it; if its columns have changed, pass --schema or --replace",
+        ))
     }
 
     pub(super) fn is_text(&self, name: &str) -> bool {

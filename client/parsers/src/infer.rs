@@ -143,7 +143,7 @@ impl<'a> Inference<'a> {
         (is_named && self.first_with(position, &['.']).is_none()).then(|| self.first_with(position, &[',', ' ']))?
     }
 
-    /// Warns if the thousands separator may separate the items of a list, as in `25,465,587` or `100 200`.
+    /// Refuses a column whose thousands separator may separate the items of a list, as in `25,465,587` or `100 200`.
     fn check_groups(&self, position: usize, decimal: Decimal, report: &mut Report) {
         let (separator, point, flag) =
             if decimal == Decimal::Point { (',', '.', "point") } else { (' ', ',', "comma") };
@@ -161,7 +161,7 @@ impl<'a> Inference<'a> {
             let (name, shown) = (self.name(position), quoted(value.text));
             let remedy =
                 format!("declare the column TEXT with --schema if it is a list, or pass --decimal {flag} to confirm");
-            report.warn(value.line, format_args!("{shown} in column {name} is read as one number; {remedy}"));
+            report.refuse(value.line, format_args!("{shown} in column {name} may be one number or a list"), remedy);
         }
     }
 
@@ -225,7 +225,7 @@ impl<'a> Inference<'a> {
         if is_comma_file || (!self.has_points && (self.has_commas || self.is_semicolon_file() || looks_grouped)) {
             let (name, shown) = (self.name(position), quoted(first.text));
             let remedy = "pass --decimal comma if the point separates thousands, or --decimal point to confirm";
-            report.warn(first.line, format_args!("{shown} in column {name} is read with a decimal point; {remedy}"));
+            report.refuse(first.line, format_args!("{shown} in column {name} may have a decimal point"), remedy);
         }
         Ok(Decimal::Point)
     }
@@ -254,7 +254,6 @@ impl<'a> Inference<'a> {
             too_long = numbers.clone().find(|(_, number)| number.parse::<i64>().is_err());
         }
         let name = self.name(position);
-        report.depends_on_table |= too_long.is_none() && rounded.is_some();
         if let Some((value, _)) = too_long.or_else(|| rounded.clone().filter(|_| self.sheet.existing.is_text(name))) {
             let reason = "does not fit a 64-bit number; declare the column DOUBLE with --schema to round it";
             return Err(Some((value, reason.into())));

@@ -77,7 +77,13 @@ pub(super) fn read(text: &str, path: Option<&Path>, sheet: &mut Sheet) -> Result
             Invalid::new(format!("invalid JSON: {e}"), remedy)
         })?;
         match path {
-            Some(Path(steps)) => reader.add_at(document, steps)?,
+            Some(Path(steps)) => {
+                let (line, rows) = (reader.line_of(document), reader.sheet.rows());
+                reader.add_at(document, steps)?;
+                if reader.sheet.rows() == rows {
+                    envelope::check_success(document, line)?;
+                }
+            }
             None => reader.add_document(document)?,
         }
     }
@@ -121,10 +127,6 @@ impl Reader<'_> {
         if !document.is_array() {
             let line = self.line_of(document);
             let has_list = envelope::lists(document).next().is_some();
-            self.sheet.report.depends_on_table |= has_list;
-            if has_list && self.sheet.existing.is_pending {
-                return Ok(());
-            }
             let Choice { list: found, is_guess } = match has_list {
                 true => envelope::choose(document, &self.columns),
                 false => Choice { list: None, is_guess: true },

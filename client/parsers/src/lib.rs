@@ -6,8 +6,8 @@
 //! 4. `infer` gives each column the type declared in [`Columns`], or the narrowest type that fits every value.
 //! 5. `types` converts the cells. A cell that does not fit is an error that reports its line, column and value.
 //!
-//! Where the input allows several readings, the table's `existing` columns decide. Otherwise the parser picks the one
-//! that loses least and adds a warning that names the line and the overriding field of [`Options`]. Inferred types depend
+//! Where the input allows several readings, the table's `existing` columns decide. Otherwise the parser refuses a
+//! reading that would drop or change values, and warns about any other. Both name the line and the option. Inferred types depend
 //! on the data; the catalog widens columns as needed.
 //!
 //! This crate performs no I/O.
@@ -117,13 +117,15 @@ struct Draft {
     format: Option<Format>,
     sheet: Sheet,
     columns: Vec<Planned>,
+    has_declared_types: bool,
 }
 
 impl Draft {
     /// Moves the messages into a result with these rows.
     fn finish(&mut self, rows: Vec<Row>) -> Result<Parsed, ParseError> {
         let columns = self.columns.iter().map(|(column, _)| column.clone()).collect();
-        let table = Table::of(TableSchema::new(self.name.clone(), columns)?, rows);
+        let table =
+            Table::of(TableSchema::new(self.name.clone(), columns)?, rows).with_declared_types(self.has_declared_types);
         let report = std::mem::take(&mut self.sheet.report);
         let format = self.format;
         Ok(Parsed {
@@ -186,30 +188,34 @@ impl Reading {
         let name: TableName = table.parse()?;
         let mut sheet = Sheet::new(&self.nulls, options);
         if let Some(declared) = &self.columns {
-            sheet.existing = Existing::declared(&declared.0);
+            sheet.existing = Existing::declared(&declared.columns);
         }
         let filled = self.fill(file, bytes, options, &mut sheet);
         let is_empty = self.columns.is_none() && sheet.columns.is_empty() && sheet.rows() == 0;
-        sheet.report.depends_on_table |= is_empty && filled == Ok(Some(Format::Json));
         let format = outcome(&sheet, filled)?;
         if is_empty {
             // A push may omit columns, so one is enough to empty the table.
             let columns: Vec<Planned> = sheet.existing.columns(1).into_iter().map(|own| (own.clone(), None)).collect();
             return match format {
                 Some(Format::Json) if columns.is_empty() => Err(ParseError::EmptyList),
-                Some(Format::Json) => Ok(Draft { name, format, sheet, columns }),
+                Some(Format::Json) => Ok(Draft { name, format, sheet, columns, has_declared_types: false }),
                 _ => Err(ParseError::NoColumns),
             };
         }
         if let Some(declared) = &self.columns {
-            sheet.adopt_names(&declared.0);
+            sheet.adopt_names(&declared.columns);
         } else {
             sheet.rename_reserved();
         }
         sheet.report_renamed();
+        // Unlike an object or a line of text, an array of objects is hardly an error message.
+        let is_array = format == Some(Format::Json) && bytes.trim_ascii_start().starts_with(b"[");
+        if self.columns.is_none() && !is_array {
+            sheet.existing.check_overlap(sheet.columns.iter().map(|column| &column.name))?;
+        }
         let planned = types::plan(&mut sheet, self.columns.as_ref(), options);
         let columns = outcome(&sheet, planned)?;
-        Ok(Draft { name, format, sheet, columns })
+        Ok(Draft { name, format, sheet, columns, has_declared_types: self.columns.is_some() })
     }
 
     /// Reads the input into `sheet` and returns its format.
@@ -280,7 +286,10 @@ impl Reading {
             ndjson::check_detected(text, &mut sheet.report);
         }
         if self.path.is_some() && format != Format::Json {
-            sheet.report.warnings.push("--path is ignored because the input is not JSON; remove it".to_owned());
+            return Err(Invalid::new(
+                "--path needs JSON, but the input is not JSON",
+                "check the input, or remove --path",
+            ));
         }
         sheet.stated_rows = stated_rows;
         let is_detected = known.is_none() && !is_delimited;
@@ -293,7 +302,7 @@ impl Reading {
             _ if is_delimited => Err(not_delimited()),
             Format::Ndjson => ndjson::read(text, sheet),
             Format::Json => json::read(text, self.path.as_ref(), sheet),
-            Format::Columns => columns::read(text, sheet),
+            Format::Columns => columns::read(text, options, sheet),
             Format::Prometheus => prometheus::read(text, sheet),
             Format::SlowLog => slow_log::read(text, schema, options, sheet),
             Format::Logfmt => logfmt::read(text, sheet),
@@ -307,10 +316,8 @@ impl Reading {
 
 /// Classifies the result of a step that worked on `sheet`.
 fn outcome<T>(sheet: &Sheet, result: Result<T, Invalid>) -> Result<T, ParseError> {
-    if sheet.existing.is_pending && sheet.report.depends_on_table {
-        return Err(ParseError::NeedsColumns);
-    }
-    result.map_err(if sheet.is_over_limit { ParseError::TooLarge } else { ParseError::Invalid })
+    let done = result.map_err(if sheet.is_over_limit { ParseError::TooLarge } else { ParseError::Invalid })?;
+    sheet.report.refusal.clone().map_or(Ok(done), |refusal| Err(ParseError::Invalid(refusal)))
 }
 
 /// The table that the text describes, its columns typed as named or, without names, as narrow as the values allow.

@@ -93,7 +93,6 @@ fn json_below(text: &str) -> Option<(u64, bool)> {
 
 /// Any single line, such as an error message, is a header without rows. Warns unless it has the expected names.
 fn check_lone_header(sheet: &mut Sheet) {
-    sheet.report.depends_on_table = true;
     let existing = sheet.existing.names();
     let is_expected = match existing.is_empty() {
         true => !sheet.columns.iter().any(|column| column.header.contains([':', '{', '\\'])),

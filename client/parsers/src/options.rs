@@ -33,7 +33,8 @@ pub struct Options {
     /// Whether to decode backslash escapes such as \t and \n. Default: detected for TSV.
     #[arg(long, value_name = "BOOL")]
     pub escapes: Option<bool>,
-    /// Handling of CSV and TSV rows without values. Default: they are skipped at the end and kept elsewhere.
+    /// Handling of CSV and TSV rows without values. Default: they are skipped at the end and kept elsewhere. With skip,
+    /// a blank line does not end whitespace-separated columns.
     #[arg(long, value_enum, value_name = "ACTION")]
     pub empty_rows: Option<EmptyRows>,
     /// Skip CSV and TSV lines that start with this text, such as '#'. With '', no line is a comment. Default: lines
@@ -53,10 +54,6 @@ pub struct Options {
     /// Reject input whose values need more bytes. Default: the cluster's limits.table_bytes_max.
     #[arg(long, value_name = "BYTES")]
     pub max_bytes: Option<u64>,
-    /// No longer has an effect.
-    #[arg(skip)]
-    #[doc(hidden)]
-    pub local_clock_us: Option<i64>,
     /// The columns that the table already has.
     #[arg(skip)]
     #[doc(hidden)]

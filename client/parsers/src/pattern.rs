@@ -47,7 +47,7 @@ pub(super) fn read(text: &str, LinePattern(regex): &LinePattern, sheet: &mut She
         sheet.add_members(line, names.iter().map(|name| (name, cell(name))))?;
     }
     if others > 0 && sheet.rows() == 0 {
-        sheet.report.warnings.push("no line matches the pattern; compare it with a line of the input".to_owned());
+        sheet.report.refuse(first_other.unwrap_or(1), "no line matches the pattern", "compare it with this line");
     }
     if let Some(line) = first_other {
         let remedy = "to keep them, use ^.*?(?:PATTERN)|(?<other>.+)";

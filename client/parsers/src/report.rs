@@ -2,6 +2,10 @@
 
 use std::fmt::Display;
 
+use unum_proto::model::Invalid;
+
+use super::error::at;
+
 /// Collects the messages of one parse.
 #[derive(Debug, Default)]
 pub(super) struct Report {
@@ -11,8 +15,8 @@ pub(super) struct Report {
     pub(super) notes: Vec<String>,
     /// Interpretations that may not be the intended ones.
     pub(super) warnings: Vec<String>,
-    /// Whether the table's existing columns can change the result.
-    pub(super) depends_on_table: bool,
+    /// The first guess that would drop or change values. It fails the parse.
+    pub(super) refusal: Option<Invalid>,
     pub(super) rounded_columns: Vec<String>,
     reported: Vec<&'static str>,
 }
@@ -27,6 +31,10 @@ impl Report {
 
     pub(super) fn warn(&mut self, line: u64, message: impl Display) {
         self.warnings.push(format!("line {line}: {message}"));
+    }
+
+    pub(super) fn refuse(&mut self, line: u64, what: impl Display, remedy: impl Into<String>) {
+        self.refusal.get_or_insert_with(|| at(line, what.to_string(), remedy.into()));
     }
 
     /// Warns only about the first occurrence of `topic`.

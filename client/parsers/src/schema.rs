@@ -6,7 +6,7 @@ use sqlparser::ast::{ColumnDef, ColumnOption, DataType as Sql};
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, Tokenizer};
-use unum_proto::model::{Column, DataType, Invalid};
+use unum_proto::model::{Column, ColumnName, DataType, Invalid};
 
 /// Columns with their types, in the table's order. Lengths and precisions do not count; MySQL's narrow types are
 /// widened to the catalog's.
@@ -17,7 +17,11 @@ use unum_proto::model::{Column, DataType, Invalid};
 /// # Ok::<(), unum_sdk::Invalid>(())
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Columns(pub Vec<Column>);
+pub struct Columns {
+    pub(super) columns: Vec<Column>,
+    /// The columns that were declared DECIMAL. They are DOUBLE, but accept only numbers that keep all their digits.
+    pub(super) decimals: Vec<ColumnName>,
+}
 
 const LEGAL: &str = "use BOOL, BIGINT, BIGINT UNSIGNED, DOUBLE, TEXT, BLOB or TIMESTAMP";
 
@@ -53,7 +57,14 @@ impl FromStr for Columns {
         if columns.is_empty() {
             return Err(wrong("no columns are defined".to_owned()));
         }
-        columns.into_iter().map(column).collect::<Result<_, _>>().map(Self)
+        let mut declared = Self { columns: Vec::new(), decimals: Vec::new() };
+        for definition in columns {
+            let is_decimal = matches!(definition.data_type, Sql::Decimal(_) | Sql::Dec(_) | Sql::Numeric(_));
+            let column = column(definition)?;
+            declared.decimals.extend(is_decimal.then(|| column.name.clone()));
+            declared.columns.push(column);
+        }
+        Ok(declared)
     }
 }
 

@@ -294,13 +294,13 @@ impl Sheet {
         }
     }
 
-    /// Warns if a footer states another number of rows than were read.
+    /// Refuses input whose footer states another number of rows than were read.
     pub(super) fn check_stated_rows(&mut self) {
         let rows = self.rows();
         if let Some(stated) = self.stated_rows.filter(|stated| *stated != rows as u64) {
             let line = rows.checked_sub(1).map_or(1, |last| self.line(last));
             let remedy = "if values have line breaks, export the rows as CSV, for example with psql --csv";
-            self.report.warn(line, format_args!("the footer counts {stated} rows, but {rows} were read; {remedy}"));
+            self.report.refuse(line, format_args!("the footer counts {stated} rows, but {rows} were read"), remedy);
         }
     }
 

@@ -66,7 +66,7 @@ pub(super) fn convert(
 }
 
 fn choose(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> Result<Vec<Planned>, Invalid> {
-    if let Some(Columns(columns)) = declared
+    if let Some(Columns { columns, .. }) = declared
         && let Some(extra) = sheet.columns.iter().find(|read| columns.iter().all(|column| column.name != read.name))
     {
         let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
@@ -76,10 +76,17 @@ fn choose(sheet: &mut Sheet, declared: Option<&Columns>, options: &Options) -> R
     let mut report = std::mem::take(&mut sheet.report);
     let inference = Inference::new(sheet, options);
     let mut planned = Vec::new();
-    if let Some(Columns(columns)) = declared {
+    if let Some(Columns { columns, decimals }) = declared {
         for column in columns {
             let position = sheet.columns.iter().position(|read| read.name == column.name);
             let source = position.map(|at| (at, inference.declared(at, column.data_type, &mut report)));
+            if let Some((position, conversion)) = source.filter(|_| decimals.contains(&column.name))
+                && let Some(entry) = sheet.entries(position).find(|entry| conversion.rounds(*entry))
+            {
+                let what =
+                    format!("{} in column {} has more digits than a DOUBLE keeps", quoted(entry.text), column.name);
+                report.refuse(entry.line, what, "declare the column TEXT to keep them, or DOUBLE to round");
+            }
             planned.push((column.clone(), source));
         }
     } else {

@@ -10,6 +10,7 @@ use unum_proto::model::{DataType, Invalid, Row, TableSchema, TableSnapshot, Valu
 pub struct Table {
     schema: Arc<TableSchema>,
     rows: Vec<Row>,
+    has_declared_types: bool,
 }
 
 impl Table {
@@ -18,13 +19,19 @@ impl Table {
     /// # Errors
     /// See [`TableSchema::of`].
     pub fn new(name: &str, columns: &[(&str, DataType, &str)]) -> Result<Self, Invalid> {
-        Ok(Self { schema: TableSchema::of(name, columns)?.into(), rows: Vec::new() })
+        Ok(Self::of(TableSchema::of(name, columns)?, Vec::new()))
     }
 
     /// Creates a table from rows that the caller has already checked against the schema.
     #[doc(hidden)]
     pub fn of(schema: TableSchema, rows: Vec<Row>) -> Self {
-        Self { schema: schema.into(), rows }
+        Self { schema: schema.into(), rows, has_declared_types: false }
+    }
+
+    /// Makes the cluster keep the columns' types: it then rejects other nodes' strings instead of turning them into TEXT.
+    #[must_use]
+    pub fn with_declared_types(self, has_declared_types: bool) -> Self {
+        Self { has_declared_types, ..self }
     }
 
     /// Appends a row with one value per column, in schema order. Rows are validated when they are pushed.
@@ -38,6 +45,7 @@ impl Table {
     pub fn snapshot(self) -> TableSnapshot {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let collected_at_us = since_epoch.as_micros().try_into().unwrap_or(i64::MAX);
-        TableSnapshot::new(self.schema, self.rows, collected_at_us)
+        let has_declared_types = self.has_declared_types;
+        TableSnapshot { has_declared_types, ..TableSnapshot::new(self.schema, self.rows, collected_at_us) }
     }
 }

@@ -103,8 +103,11 @@ pub const ADDRESS_BYTES_MAX: usize = 260;
 /// safety.
 pub const MEMBERS_MAX: usize = 32;
 
-/// The range of valid timestamps, in microseconds since the Unix epoch: the years 1970 to 9999.
+/// The range of collection times and of a delta's timestamps, in microseconds since the Unix epoch: the years 1970 to 9999.
 pub const TIMES_US: std::ops::RangeInclusive<i64> = 0..=253_402_300_799_999_999;
+
+/// The range of the timestamps in a table: the years 1 to 9999.
+pub const TIMESTAMPS_US: std::ops::RangeInclusive<i64> = -62_135_596_800_000_000..=*TIMES_US.end();
 
 /// Maximum parameters per statement.
 pub const PARAMETERS_MAX: usize = 10_000;

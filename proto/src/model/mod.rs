@@ -31,7 +31,8 @@ mod schema;
 mod schema_cache;
 pub mod secrets;
 mod short_text;
-pub mod typed;
+pub mod stored_table;
+mod typed;
 mod upgrade;
 mod value;
 mod value_codec;
@@ -72,5 +73,6 @@ pub use push::{
 pub use query::{Consistency, Query, ResultFooter, ResultHeader, SqlSession};
 pub use schema::{Column, TableSchema};
 pub use schema_cache::{SchemasSeen, SchemasSent};
+pub use stored_table::{DescriptionEdit, POSITION_LABEL_PREFIX, StoredColumn, StoredTable};
 pub use upgrade::{Build, FeatureLevel, MemberVersion, UpgradeStatus};
 pub use value::{Row, Value, ValueRef};

@@ -95,6 +95,9 @@ pub struct TableSnapshot {
     /// default.
     #[serde(skip)]
     pub placement: Placement,
+    /// Whether the column types were declared, instead of being inferred from the values. The Raft log omits this.
+    #[serde(skip)]
+    pub has_declared_types: bool,
 }
 
 /// The host summary table. Unlike other tables, it has the node's type and ID among its own columns.
@@ -103,7 +106,7 @@ const NODE_INFO: &str = "node_info";
 impl TableSnapshot {
     /// Creates a snapshot that replaces all of the node's rows in the table.
     pub fn new(schema: Arc<TableSchema>, rows: Vec<Row>, collected_at_us: i64) -> Self {
-        Self { schema, rows, collected_at_us, placement: Placement::WHOLE }
+        Self { schema, rows, collected_at_us, placement: Placement::WHOLE, has_declared_types: false }
     }
 
     /// Makes the snapshot append to the node's rows instead of replacing them, with the retention limits `kept`.
@@ -331,7 +334,7 @@ pub enum PushOutcome {
         duplicate: bool,
         /// The tables that were left out.
         refused: Vec<TableRefusal>,
-        /// Adjustments made to the data, such as out-of-range timestamps stored as NULL.
+        /// Adjustments made to the data, such as a column that became TEXT.
         notes: Vec<String>,
     },
     /// The push was not applied, and never will be.

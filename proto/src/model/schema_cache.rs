@@ -103,7 +103,8 @@ impl SchemasSeen {
             let placement = Placement::new(table.part, table.more, table.added.map(Into::into));
             let placement = placement.map_err(|invalid| TableRefusal::new(schema.name.as_str(), invalid))?;
             let rows = table.rows.into_iter().map(row_from_wire).collect();
-            Ok(TableSnapshot { schema, rows, collected_at_us: table.collected_at_us, placement })
+            let (collected_at_us, has_declared_types) = (table.collected_at_us, table.has_declared_types);
+            Ok(TableSnapshot { schema, rows, collected_at_us, placement, has_declared_types })
         };
         let tables = refused.chain(schemas.into_iter().zip(tables).map(table)).collect();
         let unchanged = unchanged.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?;

@@ -52,6 +52,12 @@ const ENDS: [&str; 11] = [
 /// the data format; see [`is_secret_value_in_apply`].
 const LATER_ENDS: [&str; 2] = ["primaryauth", "sshpass"];
 
+/// Final words that indicate a secret, as in `db_pw` and `erlang_cookie`. The catalog's `apply` ignores this list.
+const LATER_LAST_WORDS: [&str; 8] = ["bindpw", "cookie", "passcode", "pepper", "psk", "pw", "rootpw", "salt"];
+
+/// In nginx, `proxy_pass` and its relatives name a backend. The catalog's `apply` ignores this list.
+const NGINX_MODULES: [&str; 6] = ["fastcgi", "grpc", "memcached", "proxy", "scgi", "uwsgi"];
+
 /// Settings of the supported databases that look like secrets by name, but are not. The catalog's `apply` ignores this
 /// list.
 const NOT_SECRET: [&str; 29] = [
@@ -227,8 +233,22 @@ fn is_secret_name(key: &str, rules: Rules) -> bool {
     if HARMLESS_SUFFIXES.contains(last) {
         return false;
     }
-    let is_key = |at: usize| !(words[at] == "key" && at > 0 && NO_KEY.contains(&words[at - 1]));
-    let is_word = |at: usize| WORDS.contains(&words[at]) && is_key(at);
+    let is_current = matches!(rules, Rules::Current);
+    // `encrypt` alone is Consul's gossip key.
+    if is_current && (LATER_LAST_WORDS.contains(last) || key == "encrypt") {
+        return true;
+    }
+    let is_harmless = |before: &str, word: &str| match word {
+        "key" => NO_KEY.contains(&before),
+        // Elsewhere, `proxy_pass` and `proxy.pass` are a proxy's password.
+        "pass" => {
+            is_current
+                && NGINX_MODULES.contains(&before)
+                && matches!(words[0], "http" | "stream" | "server" | "location")
+        }
+        _ => false,
+    };
+    let is_word = |at: usize| WORDS.contains(&words[at]) && !(at > 0 && is_harmless(words[at - 1], words[at]));
     let ends = |word: &str| ENDS.iter().chain(later_ends).any(|end| word.ends_with(end));
     // Any word of the last segment can match (`password_2`). Earlier segments match only if they name a collection of
     // secrets (`secrets.db`).

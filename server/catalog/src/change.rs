@@ -246,6 +246,10 @@ impl Transition<'_> {
             // These are idempotent, so their change keys would only evict useful ones.
             Kind::RemoveAbandoned(node) => return self.remove_abandoned(&node).map(|()| Changed::Made),
             Kind::SetPace(percent) => return self.set_pace(percent).map(|()| Changed::Made),
+            Kind::DeclareTypes(declared) => {
+                self.declare_types(declared);
+                return Ok(Changed::Made);
+            }
             Kind::Prune(prune) => {
                 self.prune(prune);
                 return Ok(Changed::Made);

@@ -31,6 +31,7 @@ mod command;
 #[cfg(test)]
 mod compatibility;
 pub mod config;
+mod declared_types;
 mod delta;
 pub mod differences;
 mod encoding;

@@ -221,6 +221,16 @@ impl Table {
 }
 
 impl State {
+    /// The number of a node's rows in a table if they were appended, and otherwise 0.
+    pub fn appended_rows(&self, node: &NodeKey, name: &TableName) -> u64 {
+        let Some(pieces) = self.tables.get(name).and_then(|table| table.pieces.get(node)) else { return 0 };
+        // Rows from before feature level 6 have no mark. Those that replaced others are one upload of several parts.
+        let is_one_upload =
+            || pieces.len() > 1 && pieces.first_visible_group().is_some_and(|(parts, _)| parts == pieces.len());
+        let is_appended = self.appended.contains_key(&(node.clone(), name.clone())) || !is_one_upload();
+        if is_appended { pieces.rows() } else { 0 }
+    }
+
     /// All unfinished multipart uploads.
     pub fn all_unfinished(&self) -> impl Iterator<Item = (&NodeKey, &TableName, &Unfinished)> {
         self.unfinished.iter().map(|((node, table), unfinished)| (node, table, unfinished.as_ref()))

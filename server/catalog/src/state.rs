@@ -9,8 +9,8 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, FeatureLevel, NodeKey, NodeName, TableName, UserName, Who, limits};
 use unum_proto::stored::{
-    Declarations, Kill, Level, OmittedColumns, Pace, Producer, PublisherIdentity, Refusals, Rollout, TableOptions,
-    TargetDetails, View,
+    Appended, Declarations, DeclaredTypes, Kill, Level, OmittedColumns, Pace, Producer, PublisherIdentity, Refusals,
+    Rollout, TableOptions, TargetDetails, View,
 };
 
 use crate::addresses::Addresses;
@@ -18,7 +18,9 @@ use crate::change::ChangeKeys;
 use crate::collectors::Collectors;
 use crate::columnar::chunks::Chunks;
 use crate::config::{Config, Setting, TypeValues};
-use crate::encoding::record_kind::{DECLARATIONS, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS};
+use crate::encoding::record_kind::{
+    APPENDED, DECLARATIONS, DECLARED_TYPES, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS,
+};
 use crate::encoding::record_map::RecordMap;
 use crate::encoding::state_hash::{Hashed, Part};
 use crate::history::History;
@@ -73,6 +75,10 @@ pub struct State {
     pub(super) omitted_columns: RecordMap<OMITTED_COLUMNS, (NodeKey, TableName), OmittedColumns>,
     /// From level 5 on, the keys, counters and reservations of tables.
     pub(super) table_options: RecordMap<TABLE_OPTIONS, TableName, TableOptions>,
+    /// From level 6 on, the columns whose types were declared.
+    pub(super) declared_types: RecordMap<DECLARED_TYPES, TableName, DeclaredTypes>,
+    /// From level 6 on, the segments that were appended instead of uploaded in parts.
+    pub(super) appended: RecordMap<APPENDED, (NodeKey, TableName), Appended>,
     /// From level 5 on, the process behind each node's rows of a declared table.
     pub(super) producers: RecordMap<PRODUCER, (NodeKey, TableName), Producer>,
     /// From level 5 on, the last counters of the processes that ended recently.

@@ -112,6 +112,16 @@ impl Publishing {
         Ok(wire::TextColumnsReply { columns: self.ingest.text_columns(&request.table, request.columns).await? })
     }
 
+    pub(super) async fn describe(
+        &self,
+        who: &Principal,
+        request: wire::DescribeRequest,
+    ) -> Result<wire::DescribeReply, ProposeError> {
+        let node = node_key(request.node)?;
+        self.permit(who, &node).await?;
+        Ok(self.ingest.stored_table(&node, &request.table.parse().map_err(refused)?).await?.into())
+    }
+
     pub(super) async fn read_settings(
         &self,
         who: &Principal,

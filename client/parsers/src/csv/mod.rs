@@ -221,7 +221,7 @@ impl Reader<'_> {
         if self.options.no_header {
             self.sheet.report.dialect("no header");
             for position in 0..header.fields.len() {
-                let declared = schema.and_then(|Columns(columns)| columns.get(position));
+                let declared = schema.and_then(|declared| declared.columns.get(position));
                 let name =
                     declared.map_or_else(|| format!("column_{}", position + 1), |column| column.name.to_string());
                 self.sheet.add_column(header.line, &name)?;

@@ -65,7 +65,7 @@ pub(crate) use query::execute;
 pub(crate) use raw_result::{RawResult, Rows};
 pub(crate) use request_size::check_size;
 pub(crate) use status::no_answer;
-pub(crate) use tables::text_columns;
+pub(crate) use tables::{describe, text_columns};
 #[cfg(feature = "full")]
 pub(crate) use watch::{RawBatch, Update, WatchStream};
 pub(crate) use wrong_port::explain_wrong_port;

@@ -21,3 +21,18 @@ pub(crate) async fn text_columns(
         Err(status) => Err(to_attempt(endpoint, &status)),
     }
 }
+
+/// A replica of version 0.5.0 describes nothing.
+pub(crate) async fn describe(
+    endpoint: &Endpoint,
+    request: wire::DescribeRequest,
+    time: Duration,
+) -> Result<wire::DescribeReply, Attempt> {
+    let mut client = TablesClient::new(endpoint.channel.clone());
+    let found = tokio::time::timeout(time, client.describe(request)).await;
+    match found.map_err(|_| Attempt::Retry(no_answer(endpoint, time)))? {
+        Ok(reply) => Ok(reply.into_inner()),
+        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(wire::DescribeReply::default()),
+        Err(status) => Err(to_attempt(endpoint, &status)),
+    }
+}

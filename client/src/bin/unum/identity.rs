@@ -8,7 +8,7 @@ use clap::Args;
 use clap::error::ErrorKind;
 use unum_agent::runtime::lease::{Kind, publisher};
 use unum_agent::setup::{identity_warnings, parse_label};
-use unum_proto::model::HostName;
+use unum_proto::model::{DescriptionEdit, HostName};
 use unum_sdk::{Client, Error, NodeDescription, NodeKey, Publisher};
 
 #[derive(Debug, Args)]
@@ -23,8 +23,8 @@ pub(crate) struct Identity {
     #[arg(long)]
     ip: Option<String>,
     /// Version of the software running on the node.
-    #[arg(long, default_value = "")]
-    version: String,
+    #[arg(long)]
+    version: Option<String>,
     /// Node label. Can be repeated.
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
     labels: Vec<(String, String)>,
@@ -57,7 +57,7 @@ impl Identity {
     pub(crate) fn optional_flags(&self) -> [(&'static str, bool); 4] {
         [
             ("--ip", self.ip.is_some()),
-            ("--version", !self.version.is_empty()),
+            ("--version", self.version.is_some()),
             ("--label", !self.labels.is_empty()),
             ("--take-over", self.take_over),
         ]
@@ -76,29 +76,31 @@ impl Identity {
         Ok(NodeKey::parse(node_type, id)?)
     }
 
-    /// Creates the node's publisher. `found` is the address to use without `--ip`.
-    pub(crate) fn publisher(
-        self,
-        client: &Client,
-        kind: Kind,
-        found: IpAddr,
-        ttl: Duration,
-    ) -> Result<Publisher, Error> {
-        let (state_dir, take_over) = (self.state_dir.clone(), self.take_over);
-        let publisher = publisher(client, self.describe(found, ttl)?, kind, state_dir.as_deref())?;
-        Ok(if take_over { publisher.taking_over() } else { publisher })
+    /// Creates the publisher of a node from [`Identity::describe`].
+    pub(crate) fn publisher(&self, client: &Client, kind: Kind, node: NodeDescription) -> Result<Publisher, Error> {
+        let publisher = publisher(client, node, kind, self.state_dir.as_deref())?;
+        Ok(if self.take_over { publisher.taking_over() } else { publisher })
     }
 
     /// Builds the node description. `found` is the address to use without `--ip`. For a repeated label, the last value
-    /// wins.
-    fn describe(self, found: IpAddr, ttl: Duration) -> Result<NodeDescription, Error> {
+    /// wins. What no flag sets is as in `stored`, or else has its default.
+    pub(crate) fn describe(
+        &self,
+        found: IpAddr,
+        ttl: Duration,
+        stored: Option<&NodeDescription>,
+    ) -> Result<NodeDescription, Error> {
         let mut node = NodeDescription::new(self.node()?);
         identity_warnings(node.key.node_type.as_str(), self.ip.as_deref())
             .for_each(|warning| tracing::warn!("{warning}"));
-        node.ip = self.ip.unwrap_or_else(|| found.to_string());
-        node.version = self.version;
-        node.labels = self.labels.into_iter().collect();
-        node.ttl_ms = ttl.as_millis().try_into().unwrap_or(u32::MAX);
-        Ok(node)
+        node.ip = self.ip.clone().unwrap_or_else(|| found.to_string());
+        node.ttl_ms = ttl_ms(ttl);
+        let labels = self.labels.iter().cloned().collect();
+        Ok(DescriptionEdit { ttl_ms: None, version: self.version.clone(), labels }.apply(node, stored))
     }
+}
+
+/// A TTL that is too long is refused with the push.
+pub(crate) fn ttl_ms(ttl: Duration) -> u32 {
+    ttl.as_millis().try_into().unwrap_or(u32::MAX)
 }

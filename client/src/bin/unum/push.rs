@@ -10,25 +10,26 @@ use unum_agent::runtime::lease::{Kind, LIVE_TTL_MIN, release};
 use unum_host::collect::host_ip;
 use unum_host::{Program, SharedFile, TEXT_BYTES_MAX, signal};
 use unum_proto::model::limits::TTL_MS_MAX;
-use unum_sdk::{Ack, Client, Error, Publisher, TableName, TableSnapshot};
+use unum_sdk::{Ack, Client, Error, Publisher, TableName, TableRefusal, TableSnapshot};
 
-use crate::identity::Identity;
+use crate::identity::{Identity, ttl_ms};
 use crate::output::note;
 use crate::push_input::Input;
-use crate::push_log::Log;
 use crate::{Connection, print};
 
 /// Publish a file or standard input as a table of a node.
 ///
 /// The format is detected from the file extension or the start of the input: CSV (separated by commas, semicolons, tabs
 /// or |), JSON, whitespace-separated columns as printed by ps, df and kubectl, Prometheus metrics, slow query logs or
-/// logfmt. Invalid column names are normalized. Ambiguous input causes a warning that names the line and the option that
-/// resolves it. Use --dry-run to check how a file is read.
+/// logfmt. Invalid column names are normalized. For ambiguous input, an error or a warning names the line and the
+/// option that resolves it. Use --dry-run to check how a file is read.
 ///
 /// The input replaces the node's rows in the table, unless you pass --append. A large table is sent in several parts
 /// and becomes visible atomically. Without --schema, each column gets the narrowest of BOOLEAN, BIGINT, BIGINT UNSIGNED,
 /// DOUBLE, TIMESTAMP and TEXT that fits all its values. A push can widen a column for all nodes; `SELECT * FROM columns`
 /// shows when a type changed.
+///
+/// The node keeps its TTL, version and labels, unless a flag sets them. --label NAME= removes a label.
 ///
 /// After a single push, the node becomes stale when its TTL expires (one day by default). With --watch, it stays up
 /// while this command runs.
@@ -52,7 +53,7 @@ pub(crate) struct PushArgs {
     /// Print the detected format, the column types and the first rows, without contacting the cluster.
     #[arg(long, conflicts_with = "watch")]
     dry_run: bool,
-    /// Time without a push after which the node is marked stale. Its rows remain until `unum node remove`. Default: one day, or 10s with --watch.
+    /// Time without a push after which the node is marked stale. Its rows remain until `unum node remove`. Default for a new node: one day, or 10s with --watch.
     #[arg(long, value_parser = humantime::parse_duration)]
     ttl: Option<Duration>,
     /// Keep running and push again whenever the file changes.
@@ -84,25 +85,31 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
     let file = (!is_stdin).then(|| SharedFile::new(program, file, TEXT_BYTES_MAX as u64));
     let (reading, options) = input.into_parts();
     let table = table.map_or_else(|| "input".parse(), Ok)?;
-    let mut input = Input::new(table, file, reading, options, append.retention().map(Log::new));
+    let mut input = Input::new(table, file, reading, options, append);
     if dry_run {
         input.preview(PREVIEW_ROWS).await?.iter().try_for_each(|line| print(line))?;
         note("nothing was pushed; to publish the rows, omit --dry-run");
         return Ok(());
     }
     let client = connection.long_lived()?;
-    let rows = loop {
-        match input.load(&client, &identity.node()?).await {
+    let node = identity.node()?;
+    let stored = loop {
+        match client.stored_table(&node, input.table()).await {
             Err(error @ (Error::Unreachable { .. } | Error::Deadline { .. })) if watch => {
-                tracing::warn!(%error, "cannot look up the table's columns; trying again");
+                tracing::warn!(%error, "cannot look up the table; trying again");
                 tokio::time::sleep(WATCH_INTERVAL).await;
             }
-            loaded => break loaded?.unwrap_or_default(),
+            stored => break stored?,
         }
     };
+    input.start(&stored, watch)?;
+    let rows = input.load(&client).await?.unwrap_or_default();
+
     let default_ttl = if watch { LIVE_TTL_MIN } else { Duration::from_millis(TTL_MS_MAX.into()) };
-    let ttl = ttl.unwrap_or(default_ttl);
-    let mut publisher = identity.publisher(&client, Kind::Push, host_ip(), ttl)?;
+    let mut node = identity.describe(host_ip(), default_ttl, stored.node.as_ref())?;
+    node.ttl_ms = ttl.map_or(node.ttl_ms, ttl_ms);
+    let ttl = Duration::from_millis(node.ttl_ms.into());
+    let mut publisher = identity.publisher(&client, Kind::Push, node)?;
     if !watch {
         publisher = publisher.without_backoff();
         let count = row_count(&rows);
@@ -131,49 +138,67 @@ async fn keep_pushing(
     publisher: &mut Publisher,
     heartbeat: Duration,
 ) -> Result<(), Error> {
-    // Whether to print the next push. Heartbeats are silent.
-    let mut news = true;
+    // Whether the rows have yet to be stored. Only such a push is printed.
+    let mut is_new = true;
     let mut due = Instant::now();
-    let mut told: Option<String> = None;
+    // Why the file's present contents cannot be pushed.
+    let mut failure: Option<String> = None;
     loop {
         if due <= Instant::now() {
-            // First resolve a push with an unknown outcome, so that rows are not appended twice.
-            let pushed = match publisher.settle().await {
-                Ok(Some(ack)) => Ok(ack),
-                Ok(None) => publisher.push_whole(rows.clone()).await,
-                Err(error) => Err(error),
-            };
-            let is_over = matches!(pushed, Ok(_) | Err(Error::Refused(_)));
-            match pushed {
-                Ok(ack) if news => report(publisher, input.table(), row_count(&rows), ack)?,
-                Ok(ack) => tracing::debug!(revision = ack.revision, "heartbeat"),
-                Err(error) => tracing::warn!(%error, again_in = ?heartbeat, "push failed"),
-            }
-            if is_over {
-                news = false;
-                if let Some(log) = input.log() {
-                    rows = rows.iter().map(|rows| log.nothing(rows)).collect();
+            let unread = failure.as_deref().filter(|_| !is_new);
+            match push(input, &rows, unread, publisher).await {
+                Ok(ack) => {
+                    let (count, revision) = (row_count(&rows), ack.revision);
+                    if std::mem::take(&mut is_new) {
+                        report(publisher, input.table(), count, ack)?;
+                    }
+                    if let Some(log) = input.log() {
+                        log.acknowledge(revision);
+                        rows = rows.iter().map(|rows| log.nothing(rows)).collect();
+                    }
                 }
+                Err(error) => tracing::warn!(%error, again_in = ?heartbeat, "push failed"),
             }
             due = Instant::now() + heartbeat;
         }
+
         tokio::time::sleep(WATCH_INTERVAL).await;
-        if news && input.log().is_some() {
-            // New rows stay in the file until they can be pushed.
+        if is_new && input.log().is_some() {
+            // Later rows stay in the file until these are stored.
             continue;
         }
-        match input.load(client, &publisher.node().key).await {
-            Ok(Some(changed)) => (rows, news, due) = (changed, true, Instant::now()),
-            Ok(None) => told = None,
-            // Log a repeated error only once.
+        match input.load(client).await {
+            Ok(Some(changed)) => (rows, is_new, due, failure) = (changed, true, Instant::now(), None),
+            Ok(None) => {}
             Err(error) => {
                 let why = error.to_string();
-                if told.as_ref() != Some(&why) {
-                    tracing::warn!(%error, "cannot load the changed file; keeping the previous rows");
-                    told = Some(why);
+                if failure.as_ref() != Some(&why) {
+                    tracing::warn!(%error, "cannot load the changed file; the table keeps its rows, and is stale");
+                    (failure, due) = (Some(why), Instant::now());
                 }
             }
         }
+    }
+}
+
+/// Pushes the rows, or marks the table as stale if the file is `unread` for that reason.
+async fn push(
+    input: &mut Input,
+    rows: &[TableSnapshot],
+    unread: Option<&str>,
+    publisher: &mut Publisher,
+) -> Result<Ack, Error> {
+    // First resolve a push with an unknown outcome, so that rows are not appended twice.
+    if let Some(ack) = publisher.settle().await? {
+        return Ok(ack);
+    }
+    if let Some((label, position)) = input.log().map(|log| log.label()) {
+        publisher.set_label(&label, position);
+    }
+    publisher.leave_out(unread.map(|why| TableRefusal::stale(input.table().as_str(), why)).into_iter().collect());
+    match unread {
+        Some(_) => publisher.push(Vec::new()).await,
+        None => publisher.push_whole(rows.to_vec()).await,
     }
 }
 

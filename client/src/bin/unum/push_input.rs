@@ -2,10 +2,12 @@
 
 use std::io::{IsTerminal, Read};
 
-use unum_agent::parsers::{Columns, Existing, Format, Options, ParseError, Parsed, Reading, unmatched};
+use unum_agent::parsers::args::AppendArgs;
+use unum_agent::parsers::{Existing, Format, Options, ParseError, Parsed, Reading, unmatched};
 use unum_host::{SharedFile, Stamp, TEXT_BYTES_MAX};
 use unum_proto::io_error;
-use unum_sdk::{Client, Error, NodeKey, TableName, TableSnapshot};
+use unum_proto::model::StoredTable;
+use unum_sdk::{Client, Error, TableName, TableSnapshot};
 
 use crate::push_advice;
 use crate::push_log::Log;
@@ -30,9 +32,10 @@ pub(crate) struct Input {
     limits: Limits,
     /// The version of the file that was read last.
     known: Option<Stamp>,
-    /// The columns of the most recent input that had any.
+    /// The columns that the cluster had at the start, and later those of the most recent input.
     previous: Existing,
-    /// The append state, or `None` if each push replaces the table's rows.
+    append: AppendArgs,
+    /// The position in a watched file whose rows are appended.
     log: Option<Log>,
 }
 
@@ -42,17 +45,26 @@ impl Input {
         file: Option<SharedFile>,
         reading: Reading,
         options: Options,
-        log: Option<Log>,
+        append: AppendArgs,
     ) -> Self {
-        Self { table, file, reading, options, limits: DEFAULT_LIMITS, known: None, previous: Existing::default(), log }
+        let (limits, previous) = (DEFAULT_LIMITS, Existing::default());
+        Self { table, file, reading, options, limits, known: None, previous, append, log: None }
+    }
+
+    /// Checks the flags against what the node has stored, and continues from there.
+    pub(crate) fn start(&mut self, stored: &StoredTable, is_watched: bool) -> Result<(), Error> {
+        self.append.check(stored)?;
+        self.previous = self.append.existing(stored);
+        self.log = self.append.retention().filter(|_| is_watched).map(|kept| Log::resume(&self.table, kept, stored));
+        Ok(())
     }
 
     pub(crate) fn table(&self) -> &TableName {
         &self.table
     }
 
-    pub(crate) fn log(&self) -> Option<&Log> {
-        self.log.as_ref()
+    pub(crate) fn log(&mut self) -> Option<&mut Log> {
+        self.log.as_mut()
     }
 
     /// Describes how the input is parsed, with up to `rows_max` rows.
@@ -67,50 +79,35 @@ impl Input {
 
     /// Returns the tables to push, or `None` if the file has not changed. The list is empty if neither the input nor
     /// the cluster provides the table's columns.
-    pub(crate) async fn load(&mut self, client: &Client, node: &NodeKey) -> Result<Option<Vec<TableSnapshot>>, Error> {
+    pub(crate) async fn load(&mut self, client: &Client) -> Result<Option<Vec<TableSnapshot>>, Error> {
         let Some(bytes) = self.read().await? else { return Ok(None) };
-        let (mut existing, mut failure) = (Existing::pending(), None);
+        let bytes = if self.log.is_some() { Log::complete(&bytes) } else { &bytes };
         let parsed = loop {
-            let parsed = self.parse(&bytes, existing.clone());
-            if matches!(parsed, Err(ParseError::NeedsColumns)) {
-                existing = match cluster_columns(client, &self.table, node).await {
-                    Ok(existing) if !existing.is_empty() => existing,
-                    Ok(_) => self.previous.clone(),
-                    Err(error) if is_denied(&error) || !self.previous.is_empty() => {
-                        tracing::debug!(%error, "cannot look up the table's columns");
-                        failure = Some(error);
-                        self.previous.clone()
-                    }
-                    Err(error) => {
-                        // The next call reads the file again.
-                        self.known = None;
-                        return Err(error);
-                    }
-                };
-            } else if !matches!(parsed, Err(ParseError::TooLarge(_))) || !self.raise_limits(client).await {
+            let parsed = self.parse(bytes, self.previous.clone());
+            if !matches!(parsed, Err(ParseError::TooLarge(_))) || !self.raise_limits(client).await {
                 break parsed;
             }
         };
-        let Parsed { table, format, .. } = match (parsed, failure) {
-            (Ok(parsed), _) => parsed,
-            (Err(empty @ ParseError::EmptyList), Some(error)) => {
-                return Err(Error::Refused(format!("{} (looking them up failed: {error})", self.refused(&empty, &[]))));
-            }
-            (Err(ParseError::EmptyList), None) => {
-                let remedy = "pass --schema to create it, or to empty it if you lack the privilege to see it";
-                tracing::warn!("the input has no rows and table {} was not found; {remedy}", self.table);
+        let Parsed { table, format, .. } = match parsed {
+            Ok(parsed) => parsed,
+            Err(ParseError::EmptyList) => {
+                tracing::warn!(
+                    "the input has no rows and table {} was not found; pass --schema to create it",
+                    self.table
+                );
                 return Ok(Some(Vec::new()));
             }
-            (Err(error), _) => return Err(self.refused(&error, &bytes)),
+            Err(error) => return Err(self.refused(&error, bytes)),
         };
         let (rows, has_header) = (table.snapshot(), matches!(format, Some(Format::Csv | Format::Tsv)));
         if has_header && rows.rows.is_empty() && self.previous.is_empty() && self.reading.columns.is_none() {
             tracing::warn!("{}: the input has only a header; if that line is data, pass --no-header", self.name());
         }
         self.previous.remember(&rows);
-        Ok(Some(vec![match &mut self.log {
-            Some(log) => log.news(&bytes, rows),
-            None => rows,
+        Ok(Some(vec![match (&mut self.log, self.append.retention()) {
+            (Some(log), _) => log.news(bytes, rows),
+            (None, Some(kept)) => rows.added(kept),
+            (None, None) => rows,
         }]))
     }
 
@@ -183,34 +180,6 @@ impl Input {
         };
         Error::Refused(format!("{}: {error}{detail}", self.name()))
     }
-}
-
-fn is_denied(error: &Error) -> bool {
-    matches!(error, Error::NotPermitted(_) | Error::Refused(_))
-}
-
-/// The columns of a table, and those of them that a node fills.
-async fn cluster_columns(client: &Client, table: &TableName, node: &NodeKey) -> Result<Existing, Error> {
-    let sql = "SELECT column_name, data_type, has_values FROM unum.columns WHERE table_name = ?";
-    let mut known = Vec::new();
-    for row in client.query_with(sql, [table.as_str().into()]).await?.rows() {
-        let column = format!("`{}` {}", row.get::<String>("column_name")?, row.get::<String>("data_type")?);
-        let (Columns(columns), has_type) = (column.parse()?, row.get::<bool>("has_values")?);
-        known.extend(columns.into_iter().map(|column| (column, has_type)));
-    }
-    let mut existing = Existing::default();
-    if known.is_empty() {
-        return Ok(existing);
-    }
-    let counts: Vec<_> = known.iter().map(|(column, _)| format!("COUNT(`{0}`) AS `{0}`", column.name)).collect();
-    let sql = format!("SELECT {} FROM unum.`cluster_{table}` WHERE node_type = ? AND node_id = ?", counts.join(", "));
-    let counts = client.query_with(&sql, [node.node_type.as_str().into(), node.id.as_str().into()]).await?;
-    let counts = counts.rows().next().ok_or_else(|| Error::Protocol("a count returned no row".to_owned()))?;
-    for (column, has_type) in known {
-        let is_own = counts.get::<u64>(column.name.as_str())? > 0;
-        existing.add(column, has_type, is_own);
-    }
-    Ok(existing)
 }
 
 /// The highest limits of any replica.

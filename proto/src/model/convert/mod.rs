@@ -193,6 +193,7 @@ impl wire::TableSnapshot {
             part: part.map_or(0, |part| part.number),
             more: !table.placement.is_visible(),
             added: added.map(Into::into),
+            has_declared_types: table.has_declared_types,
         }
     }
 }

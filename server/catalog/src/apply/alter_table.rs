@@ -40,6 +40,7 @@ impl Transition<'_> {
                 row.remove(position);
             }
         });
+        self.forget_declared_types(name, Some(column));
         self.mark_used(&SchemaObject { table: name.clone(), column: Some(column.clone()) });
         Ok(true)
     }
@@ -53,7 +54,7 @@ impl Transition<'_> {
         // prevents automatic narrowing.
         let confirms = facts.widened.is_some() && self.state.apply_rules().narrows_text_columns();
         if known.data_type == of && facts.has_type && !confirms {
-            return Ok(false);
+            return Ok(self.declare_type(name, column));
         }
         for node in table.snapshots.keys() {
             let mut values = table.node_rows(node).map(|row| Value::from(row.value(position)));
@@ -67,6 +68,7 @@ impl Transition<'_> {
                 *value = narrowed(value, of).unwrap_or(Value::Null);
             }
         });
+        self.declare_type(name, column);
         Ok(true)
     }
 

@@ -48,7 +48,7 @@ impl Transition<'_> {
         let time = Value::Timestamp(self.at_us);
         let row = vec![time, user.into(), host.into(), statement.into(), outcome.into(), message, Value::UInt64(1)];
         let schema = Arc::new(TableSchema::of(AUDIT_TABLE, COLUMNS).expect("a legal schema"));
-        let table = TableSnapshot { schema, rows: vec![row], collected_at_us: self.at_us, placement: Placement::WHOLE };
+        let table = TableSnapshot::new(schema, vec![row], self.at_us);
         let node = NodeKey::of_replica(replica.into());
         let known = match self.state.tables.get(&table.schema.name) {
             Some(known) => known.schema.value().clone(),

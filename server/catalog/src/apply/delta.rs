@@ -14,6 +14,7 @@ use unum_proto::model::{
     ColumnName, DELTA_ROWS_MAX, DELTA_TABLE_BYTES_MAX, DataType, NodeKey, PatchError, PatchTarget, Placement,
     PushOutcome, TableDelta, TableName, ValueRef,
 };
+use unum_proto::model::{Row, Value};
 
 use super::Transition;
 use super::rows::Placed;
@@ -62,6 +63,15 @@ impl State {
         let table = self.tables.get(&delta.table).filter(|_| !self.is_audit_log(node, &delta.table))?;
         let snapshot = table.snapshots.get(node)?;
         (snapshot.revision == delta.base_revision || planted(Bug::WrongBase)).then_some(Base { table, snapshot })
+    }
+
+    /// The rows that a delta would add or change, in the order of the table's columns. Empty if it would be declined.
+    pub fn rows_changed_by(&self, node: &NodeKey, delta: &TableDelta) -> Vec<Row> {
+        let Some(base) = self.base_of(node, delta) else { return Vec::new() };
+        let mut before = base.table.node_rows(node);
+        let Ok((after, _)) = self.patched(node, base, delta) else { return Vec::new() };
+        let changed = after.rows.refs().filter(|row| before.next().is_none_or(|old| old.values().ne(row.values())));
+        changed.map(|row| row.values().map(Value::from).collect()).collect()
     }
 
     /// Applies a delta to the node's stored rows. Returns the new rows and the table's growth in bytes.

@@ -31,8 +31,10 @@ impl Transition<'_> {
         for node in table.snapshots.keys() {
             self.put_omitted_columns(node, name, Vec::new());
             self.put_producer(node, name, None);
+            self.set_appended(node, name, false);
         }
         self.forget_ended_rows(name);
+        self.forget_declared_types(name, None);
         self.forget_unused_table_keys(name);
         table.snapshots.values().for_each(|snapshot| self.state.replaced(Some(snapshot.part()), None));
         table.pieces.values().for_each(|pieces| self.forget_pieces(pieces));

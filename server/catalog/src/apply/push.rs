@@ -148,7 +148,7 @@ impl Transition<'_> {
             table.schema = Arc::new(schema);
             table.columnar.redrawn();
         }
-        let TableSnapshot { schema: of_push, rows, collected_at_us, placement } = pushed;
+        let TableSnapshot { schema: of_push, rows, collected_at_us, placement, .. } = pushed;
         if !rows.is_empty() && placement.is_visible() && placement.added.is_none() {
             self.record_omitted_columns(node, &of_push);
         }

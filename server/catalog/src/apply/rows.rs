@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
 use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, Part, Placement, TableName, TableSnapshot};
-use unum_proto::stored::{Refusal, RefusalCode};
+use unum_proto::stored::{Appended, Refusal, RefusalCode};
 
 use super::Transition;
 use crate::refusal::{is_mark, refusal};
@@ -66,7 +66,18 @@ impl Transition<'_> {
         };
         let Provenance { received_at_us, revision, .. } = came;
         let snapshot = Snapshot { rows: own, collected_at_us, received_at_us, revision };
-        self.put_rows(node, name, snapshot, pieces.filter(|pieces| !pieces.is_empty()), changed_in_place);
+        let pieces = pieces.filter(|pieces| !pieces.is_empty());
+        if pieces.is_some() && added.is_some() {
+            self.set_appended(node, name, true);
+        }
+        self.put_rows(node, name, snapshot, pieces, changed_in_place);
+    }
+
+    pub(super) fn set_appended(&mut self, node: &NodeKey, name: &TableName, is_appended: bool) {
+        let state = &mut *self.state;
+        if state.apply_rules().records_intent_of_pushes() {
+            state.appended.put(&mut state.whole, (node.clone(), name.clone()), is_appended.then_some(Appended {}));
+        }
     }
 
     fn put_rows(
@@ -166,7 +177,11 @@ impl Transition<'_> {
     pub(super) fn take_pieces(&mut self, node: &NodeKey, name: &TableName) -> Option<Pieces> {
         // Most tables have no segments; avoid copying those.
         let has = self.state.tables.get(name).is_some_and(|table| table.pieces.contains_key(node));
-        if has { self.table_mut(name).pieces.remove(node) } else { None }
+        if !has {
+            return None;
+        }
+        self.set_appended(node, name, false);
+        self.table_mut(name).pieces.remove(node)
     }
 
     /// Converts a table snapshot's rows to the first segment of an append-only table.

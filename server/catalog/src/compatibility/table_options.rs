@@ -3,6 +3,7 @@
 use unum_proto::model::{
     FeatureLevel, NodeDescription, NodeKey, Push, Row, TableDeclaration, TableName, TableSnapshot, Value,
 };
+use unum_proto::stored::DeclareTypes;
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{ReserveTable, SetTableKeys, TableKeys};
@@ -11,8 +12,25 @@ use super::recorder::{Recorder, Workload, node, table};
 use crate::change::CatalogChange;
 use crate::{Command, Outcome};
 
-pub(super) const WORKLOADS: &[Workload] = &[restarts, named_keys, reservation];
+pub(super) const WORKLOADS: &[Workload] = &[declared_types, restarts, named_keys, reservation];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[many_ended_rows];
+
+fn declared_types(log: &mut Recorder) {
+    let (name, [a, b]) = ("typed".parse().unwrap(), ["a", "b"].map(|column| column.parse().unwrap()));
+    let declared = |log: &Recorder| [&a, &b].map(|column| log.state.has_declared_type(&name, column));
+    log.push("a", table("typed", &["a", "b", "c"], vec![vec![1.into(), 2.into(), "x".into()]]));
+
+    log.statement(Kind::DeclareTypes(DeclareTypes { table: "typed".into(), columns: vec!["a".into(), "c".into()] }));
+    assert_eq!(declared(log), [true, false]);
+    log.change(CatalogChange::SetType { table: name.clone(), column: b.clone(), data_type: DataType::Int64 });
+    log.restore();
+    assert_eq!(declared(log), [true, true]);
+
+    log.change(CatalogChange::DropColumn { table: name.clone(), column: a.clone(), if_exists: false });
+    assert_eq!(declared(log), [false, true]);
+    log.change(CatalogChange::DropTable { table: name.clone(), if_exists: false });
+    assert_eq!(declared(log), [false, false]);
+}
 
 fn name(table: &str) -> TableName {
     table.parse().unwrap()

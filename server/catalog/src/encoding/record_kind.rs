@@ -32,3 +32,5 @@ pub(crate) const TABLE_OPTIONS: u8 = b'K';
 pub(crate) const PRODUCER: u8 = b'P';
 pub(crate) const ENDED_ROWS: u8 = b'E';
 pub(crate) const PACE: u8 = b'A';
+pub(crate) const DECLARED_TYPES: u8 = b'Y';
+pub(crate) const APPENDED: u8 = b'L';

@@ -12,7 +12,8 @@ use serde::de::DeserializeOwned;
 
 use super::record::{decode_message, encode_message};
 use super::record_kind::{
-    DECLARATIONS, ENDED_ROWS, FENCES, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS, TYPE_VALUE,
+    APPENDED, DECLARATIONS, DECLARED_TYPES, ENDED_ROWS, FENCES, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS,
+    TYPE_VALUE,
 };
 use super::state_hash::Part;
 use crate::{Hashed, Record, State};
@@ -77,6 +78,8 @@ impl State {
             .chain(self.producers.encoded())
             .chain(self.ended.records.encoded())
             .chain(self.pace.encoded())
+            .chain(self.declared_types.encoded())
+            .chain(self.appended.encoded())
     }
 
     /// Rebuilds a state from the output of [`State::encoded_records`].
@@ -132,6 +135,14 @@ impl State {
             [PACE, b'/', name @ ..] => {
                 let ((), record) = self.pace.decode_new(name, bytes)?;
                 self.pace.put(&mut self.whole, (), Some(record));
+            }
+            [DECLARED_TYPES, b'/', name @ ..] => {
+                let (key, record) = self.declared_types.decode_new(name, bytes)?;
+                self.declared_types.put(&mut self.whole, key, Some(record));
+            }
+            [APPENDED, b'/', name @ ..] => {
+                let (key, record) = self.appended.decode_new(name, bytes)?;
+                self.appended.put(&mut self.whole, key, Some(record));
             }
             _ => return Err("unknown record kind".into()),
         }

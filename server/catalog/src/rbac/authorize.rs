@@ -66,7 +66,10 @@ impl State {
             Command::StepConfig { change, .. } => self.permit_change(&rights, *change),
             // Internal commands come from the leader or from nodes, never on behalf of a user.
             Command::Pushes { .. }
-            | Command::StoredChange { change: Kind::Prune(_) | Kind::RemoveAbandoned(_) | Kind::SetPace(_), .. }
+            | Command::StoredChange {
+                change: Kind::Prune(_) | Kind::RemoveAbandoned(_) | Kind::SetPace(_) | Kind::DeclareTypes(_),
+                ..
+            }
             | Command::DeltaPushes { .. }
             | Command::Silences { .. }
             | Command::ReportConfig { .. }

@@ -114,6 +114,8 @@ since! {
         rolls_back_to_masked_defaults,
         /// A reported target has no copy of a long value of its node's type.
         shares_long_values,
+        /// The catalog records which types were declared, and which rows were appended.
+        records_intent_of_pushes,
     }
 }
 

@@ -26,6 +26,7 @@ mod resolve;
 pub(crate) mod text_cache;
 pub(crate) mod view_changes;
 mod views;
+mod widened;
 
 pub(crate) use cache::{Found, PlanCache};
 pub(crate) use history::{first_analysis, named_tables};

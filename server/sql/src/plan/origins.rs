@@ -30,7 +30,7 @@ pub(crate) fn of(plan: &LogicalPlan) -> Origins {
     (0..plan.schema().fields().len()).map(|column| origin(plan, column)).collect()
 }
 
-fn origin(plan: &LogicalPlan, column: usize) -> Origin {
+pub(super) fn origin(plan: &LogicalPlan, column: usize) -> Origin {
     let of_expr = |expr: &Expr, input: &LogicalPlan| {
         let mut expr = expr;
         while let Expr::Alias(alias) = expr {

@@ -20,7 +20,7 @@ use sqlparser::ast::Statement as Ast;
 use super::plan::{Plan, batch_rows, calls, is_reusable};
 use super::resolve::{analyzed, named};
 use super::views::Expansion;
-use super::{apply, errors, json_table, local_times, origins, parameterize, views};
+use super::{apply, errors, json_table, local_times, origins, parameterize, views, widened};
 use crate::exec::memory::QueryMemory;
 use crate::mysql::lower::Lowering;
 use crate::mysql::{lower, registry};
@@ -145,6 +145,7 @@ impl Planner {
             .with_allow_statements(false)
             .verify_plan(&logical)?;
         let tables: Vec<_> = expansion.tables.into_iter().collect();
+        widened::check_order(&logical, view, &tables)?;
         let reads_history = expansion.generated_names > 0 || tables.iter().any(|(schema, _)| schema == HISTORY);
         let reads_clock = lowering.asked_for_now || calls(&logical, Volatility::Stable)?;
         let is_cacheable = !expansion.uses_session && !reads_history && !reads_clock;

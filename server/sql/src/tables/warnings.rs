@@ -56,6 +56,22 @@ impl ReadContext {
         }
     }
 
+    pub(crate) fn has_widened_columns(&self, schema: &str, name: &str) -> bool {
+        matches!(self.source(schema, name), Some(Source::Cluster(table)) if table.schema.widened_to_text().next().is_some())
+    }
+
+    /// Why a column cannot be ordered, if pushed strings have widened it to TEXT.
+    pub(crate) fn order_refusal(&self, schema: &str, name: &str, column: &str) -> Option<String> {
+        let Source::Cluster(table) = self.source(schema, name)? else { return None };
+        let position = table.schema.position(column)?;
+        let (_, previous) = table.schema.widened_to_text().find(|(widened, _)| *widened == position)?;
+        Some(format!(
+            "{}; push corrected rows, convert it with CAST, or run ALTER TABLE {name} MODIFY {column} TEXT to order it \
+             as text",
+            self.widening_warning(table, position, previous).message
+        ))
+    }
+
     fn widening_warning(&self, table: &Table, position: usize, previous: DataType) -> Diagnostic {
         let (name, column) = (format!("{CLUSTER_PREFIX}{}", table.schema.name), &table.schema.columns[position].name);
         let mut nodes = chunks::nodes_with_strings(&self.state, table, position);
@@ -66,9 +82,8 @@ impl ReadContext {
             (_, None) => format!("nodes {} pushed strings", named.join(", ")),
             (_, Some(_)) => format!("nodes {} and others pushed strings", named.join(", ")),
         };
-        let message = format!(
-            "column {name}.{column} is TEXT instead of {previous} because {cause}, so it is compared and sorted as text"
-        );
+        let message =
+            format!("column {name}.{column} is TEXT instead of {previous} because {cause}, so it cannot be ordered");
         let hint = format!("push corrected rows, or set the type with ALTER TABLE {name} MODIFY {column}");
         Diagnostic::new(DiagnosticCode::ColumnConverted, message).with_hint(hint).with_table(&table.schema.name)
     }

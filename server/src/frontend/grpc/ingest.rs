@@ -39,6 +39,7 @@ service! {
 service! {
     impl wire::tables_server::Tables => IngestApi;
     fn find_text_columns(wire::TextColumnsRequest) -> wire::TextColumnsReply;
+    fn describe(wire::DescribeRequest) -> wire::DescribeReply;
 }
 
 impl IngestApi {
@@ -48,6 +49,11 @@ impl IngestApi {
     ) -> Result<Response<wire::TextColumnsReply>, Status> {
         let who = principal(&request)?;
         self.publishing.text_columns(&who, request.into_inner()).await.map(Response::new).map_err(from_propose)
+    }
+
+    async fn describe(&self, request: Request<wire::DescribeRequest>) -> Result<Response<wire::DescribeReply>, Status> {
+        let who = principal(&request)?;
+        self.publishing.describe(&who, request.into_inner()).await.map(Response::new).map_err(from_propose)
     }
 
     async fn publish(

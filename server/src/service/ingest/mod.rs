@@ -18,6 +18,7 @@
 
 mod columns;
 mod declarations;
+mod declared_types;
 mod delays;
 mod gather;
 mod identity;
@@ -28,6 +29,7 @@ mod overload;
 mod queue;
 pub(crate) mod quota;
 pub(crate) mod registration;
+mod secrets;
 pub(crate) mod timestamps;
 mod unchanged;
 pub(crate) mod upload;
@@ -215,7 +217,7 @@ impl IngestService {
             notes.extend(namesake::notes(&state, push));
             notes.extend(declarations::note(push));
         }
-        let node = push.node.key.clone();
+        let (node, declared) = (push.node.key.clone(), declared_types::of(push));
         // Enqueue the deferred push first, or the newer one would make it obsolete.
         let deferred = self.repeats.unwritten(&node).map(|push| self.write(push.into()));
         let mut outcome = self.write(message).await;
@@ -224,7 +226,10 @@ impl IngestService {
         {
             self.repeats.clear_deferred(&node);
         }
-        if let Ok(PushOutcome::Accepted { notes: taken, .. }) = &mut outcome {
+        if let Ok(PushOutcome::Accepted { revision, notes: taken, .. }) = &mut outcome {
+            if !declared.is_empty() {
+                notes.extend(Box::pin(declared_types::record(&self.group, *revision, declared)).await);
+            }
             *taken = notes;
         }
         outcome
@@ -372,7 +377,12 @@ async fn commit(
     let stamped = |(waiting, _): (&Waiting, _)| {
         let mut message = waiting.push.clone();
         message.push = conformed(message.push);
-        quotas.stamped_with_deltas(message, &state, group)
+        secrets::mask(&mut message.push);
+        secrets::check_deltas(&state, &mut message);
+        let (mut stamped, deltas) = quotas.stamped_with_deltas(message, &state, group);
+        // After the stamp, so that a retry is the same push even if a declaration has changed.
+        declared_types::enforce(&state, &mut stamped.push);
+        (stamped, deltas)
     };
     let pushes: Vec<_> = taken.map(stamped).collect();
     // Its last holder frees the rows that later entries replace, and this task may run on Raft's thread.

@@ -1,15 +1,14 @@
-//! Sanitizing of pushed timestamps outside the years 1970 to 9999, such as zero dates that mean "never" and readings of
-//! unset clocks.
+//! Checks of the times in a push.
 //!
-//! Such values are stored as NULL, and such collection times as 1970. The publisher is notified.
+//! A table with a timestamp outside the years 1 to 9999 is refused. A collection time from an unset clock is stored as 1970.
 
-use unum_proto::model::limits::TIMES_US;
-use unum_proto::model::{DataType, Push, TableSnapshot, Value};
+use unum_proto::model::limits::{TIMES_US, TIMESTAMPS_US};
+use unum_proto::model::{Column, DataType, Push, TableRefusal, TableSnapshot, Value};
 
 /// Maximum warnings per push.
 const NOTES_MAX: usize = 16;
 
-/// Removes out-of-range timestamps from a push and returns warnings about them.
+/// Removes impossible times from a push, and returns warnings about its collection times.
 pub(crate) fn without_impossible(push: &mut Push) -> Vec<String> {
     let mut notes = Vec::new();
     let pushed = push.tables.iter_mut().map(|table| (&table.schema.name, &mut table.collected_at_us));
@@ -21,25 +20,24 @@ pub(crate) fn without_impossible(push: &mut Push) -> Vec<String> {
         ));
         *collected_at_us = *TIMES_US.start();
     }
-    notes.extend(push.tables.iter_mut().flat_map(impossible_values));
     notes.truncate(NOTES_MAX);
+
+    push.tables.retain(|table| {
+        let Some(column) = column_out_of_range(table) else { return true };
+        let (table, column) = (table.schema.name.as_str(), &column.name);
+        let why = format!("{table}.{column} has a time outside the years 1 to 9999; push NULL, or check its unit");
+        push.refused.push(TableRefusal::new(table, why));
+        false
+    });
     notes
 }
 
-fn impossible_values(table: &mut TableSnapshot) -> Vec<String> {
-    let TableSnapshot { schema, rows, .. } = table;
-    let times = schema.columns.iter().enumerate().filter(|(_, column)| column.data_type == DataType::Timestamp);
-    let without = |(position, column): (usize, &unum_proto::model::Column)| {
-        let impossible = |value: &&mut Value| matches!(value, Value::Timestamp(at) if !TIMES_US.contains(at));
-        let values = rows.iter_mut().filter_map(|row| row.get_mut(position)).filter(impossible);
-        let count = values.map(|value| *value = Value::Null).count();
-        let what = if count == 1 { "value is" } else { "values are" };
-        let note = || {
-            format!("{count} {what} outside the years 1970 to 9999 and stored as NULL: {}.{}", schema.name, column.name)
-        };
-        (count > 0).then(note)
-    };
-    times.filter_map(without).collect()
+fn column_out_of_range(table: &TableSnapshot) -> Option<&Column> {
+    let is_impossible = |value: &Value| matches!(value, Value::Timestamp(at) if !TIMESTAMPS_US.contains(at));
+    let mut times =
+        table.schema.columns.iter().enumerate().filter(|(_, column)| column.data_type == DataType::Timestamp);
+    let found = times.find(|(position, _)| table.rows.iter().filter_map(|row| row.get(*position)).any(is_impossible));
+    found.map(|(_, column)| column)
 }
 
 #[cfg(test)]

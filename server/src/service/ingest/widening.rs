@@ -26,6 +26,12 @@ pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
             let previous = facts.widening(known.data_type).map(|widened| widened.from);
             let usual = Some(known.data_type).filter(is_typed).or(previous.filter(is_typed));
             let (instead_of, cause) = match usual {
+                Some(_)
+                    if known.data_type != DataType::Text
+                        && super::declared_types::is_declared(state, table, &column.name, &push.node, pushed) =>
+                {
+                    continue;
+                }
                 Some(usual) if column.data_type == DataType::Text => (usual, format!("node {node} pushed strings")),
                 // An earlier push of strings widened the column. It stays text after this push if another node has
                 // rows.
@@ -60,7 +66,7 @@ pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
                 };
                 notes.push(format!(
                     "column {CLUSTER_PREFIX}{name}.{} is TEXT instead of {instead_of} for all nodes because {cause}, so it \
-                     is compared and sorted as text; {remedy}",
+                     cannot be ordered as {instead_of}; {remedy}",
                     column.name
                 ));
             }

@@ -1,7 +1,7 @@
 //! Builds a collector's table from the database's text values, within the limits of a result.
 
 use chrono::NaiveDateTime;
-use unum_proto::model::limits::{IDENTIFIER_CHARS_MAX, ROW_BYTES_MAX, TIMES_US};
+use unum_proto::model::limits::{IDENTIFIER_CHARS_MAX, ROW_BYTES_MAX, TIMESTAMPS_US};
 use unum_proto::model::{ColumnName, PROVENANCE_COLUMNS, Row};
 use unum_proto::schemas::collectors::result_comment;
 use unum_proto::wire::Collector;
@@ -136,7 +136,7 @@ fn parse(bytes: &[u8], data_type: DataType) -> Option<Value> {
         DataType::Float64 => text.parse().ok().filter(|number: &f64| number.is_finite()).map(Value::Float64),
         DataType::Timestamp => {
             let time = NaiveDateTime::parse_from_str(&text, "%Y-%m-%d %H:%M:%S%.f").ok()?;
-            Some(time.and_utc().timestamp_micros()).filter(|us| TIMES_US.contains(us)).map(Value::Timestamp)
+            Some(time.and_utc().timestamp_micros()).filter(|us| TIMESTAMPS_US.contains(us)).map(Value::Timestamp)
         }
     }
 }

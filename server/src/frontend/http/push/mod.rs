@@ -96,7 +96,7 @@ impl PushApi {
         let uri = head.uri.clone();
         // Compiling a line pattern can take long.
         let parameters = blocking(move || Parameters::of(uri.query().unwrap_or_default())).await?.map_err(invalid)?;
-        let node = parameters.node(caller.host()).map_err(invalid)?;
+        let (node, edit) = parameters.node(caller.host()).map_err(invalid)?;
         self.uploads.authorize(who, &node.key).await?;
         if change_key(&head.headers)?.is_none() && parameters.since_revision.is_some() {
             return Err(Problem::wrong("since_revision requires an Idempotency-Key header; send both or neither"));
@@ -112,13 +112,14 @@ impl PushApi {
         }
         check_encoding(&head)?;
         let (body, reservation) = body::receive(body, &self.memory, &caller.host()).await?;
-        Ok((
-            Input { head, parameters, node, body, limits: self.uploads.limits(), existing: Existing::pending() },
-            reservation,
-        ))
+
+        let stored = self.uploads.stored_table(&node.key, &parameters.table).await?;
+        parameters.append.check(&stored).map_err(invalid)?;
+        let (node, existing) = (edit.apply(node, stored.node.as_ref()), parameters.append.existing(&stored));
+        Ok((Input { head, parameters, node, body, limits: self.uploads.limits(), existing }, reservation))
     }
 
-    /// Parses the body, and again if that needs the table's columns or its values exceed the reservation.
+    /// Parses the body, and again if its values exceed the reservation.
     async fn parse(
         &self,
         caller: &Caller,
@@ -129,10 +130,6 @@ impl PushApi {
             let parsed;
             // The task owns the reservation, because parsing continues if the client disconnects.
             (parsed, input, reservation) = blocking(move || (input.parse(&reservation), input, reservation)).await?;
-            if matches!(parsed, Err(ParseError::NeedsColumns)) {
-                input.existing = self.uploads.columns_of(&input.parameters.table, &input.node.key).await?;
-                continue;
-            }
             let is_final = reservation.value_bytes_max() >= input.value_bytes_max();
             if is_final || !matches!(parsed, Err(ParseError::TooLarge(_))) {
                 return Ok((input, reservation, parsed));

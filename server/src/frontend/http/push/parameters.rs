@@ -6,7 +6,7 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser};
 use unum_parsers::args::{AppendArgs, InputArgs};
 use unum_proto::model::limits::{LABELS_MAX, TTL_MS_MAX};
-use unum_proto::model::{Invalid, NodeDescription, NodeKey, TableName};
+use unum_proto::model::{DescriptionEdit, Invalid, NodeDescription, NodeKey, TableName};
 
 use crate::service::ingest::upload::KEYS_LABEL;
 
@@ -21,8 +21,8 @@ pub(super) struct Parameters {
     pub table: TableName,
     #[arg(long)]
     ip: Option<String>,
-    #[arg(long, default_value = "")]
-    version: String,
+    #[arg(long)]
+    version: Option<String>,
     #[arg(long)]
     label: Vec<String>,
     #[arg(long, value_parser = humantime::parse_duration)]
@@ -68,12 +68,13 @@ impl Parameters {
         })
     }
 
-    /// The node's description. `address` is its default IP address.
-    pub(super) fn node(&self, address: String) -> Result<NodeDescription, Invalid> {
+    /// The node's default description, and what the parameters set. `address` is its default IP address.
+    pub(super) fn node(&self, address: String) -> Result<(NodeDescription, DescriptionEdit), Invalid> {
         let mut node = NodeDescription::new(NodeKey::parse(&self.node_type, &self.id)?);
         node.ip = self.ip.clone().unwrap_or(address);
-        node.version.clone_from(&self.version);
-        node.ttl_ms = self.ttl.map_or(TTL_MS_MAX, |ttl| ttl.as_millis().try_into().unwrap_or(u32::MAX));
+        node.ttl_ms = TTL_MS_MAX;
+        let ttl_ms = self.ttl.map(|ttl| ttl.as_millis().try_into().unwrap_or(u32::MAX));
+        let mut edit = DescriptionEdit { ttl_ms, version: self.version.clone(), ..DescriptionEdit::default() };
         // One label is reserved for the idempotency keys.
         if self.label.len() >= LABELS_MAX {
             return Err(Invalid::new("too many labels", format!("pass fewer than {LABELS_MAX}")));
@@ -83,9 +84,9 @@ impl Parameters {
                 let remedy = format!("use label=NAME=VALUE, with a name other than {KEYS_LABEL}");
                 return Err(Invalid::new(format!("invalid label {label:?}"), remedy));
             };
-            node.labels.insert(name.to_owned(), value.to_owned());
+            edit.labels.insert(name.to_owned(), value.to_owned());
         }
-        Ok(node)
+        Ok((node, edit))
     }
 }
 

@@ -5,17 +5,16 @@
 
 mod keys;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use unum_catalog::State;
-use unum_parsers::Existing;
 use unum_proto::model::{
     Evidence, Instance, Invalid, NodeDescription, NodeKey, NotRegistered, Principal, Push, PushOutcome, Registration,
-    RetryReason, Row, TableName, TableSnapshot,
+    RetryReason, Row, StoredTable, TableName, TableSnapshot,
 };
 use unum_raft::ProposeError;
 
@@ -167,18 +166,8 @@ impl UploadService {
         Ok(self.publishers.permit(who, node).await?)
     }
 
-    /// The columns of a table, and those of them that a node fills.
-    pub(crate) async fn columns_of(&self, table: &TableName, node: &NodeKey) -> Result<Existing, UploadError> {
-        const SAMPLE_ROWS: usize = 1000;
-        let state = self.state().await?;
-        let mut existing = Existing::default();
-        let Some(table) = state.tables.get(table) else { return Ok(existing) };
-        let cells = table.node_rows(node).take(SAMPLE_ROWS).flat_map(|row| row.non_null());
-        let own: HashSet<usize> = cells.map(|(position, _)| position).collect();
-        for (position, (column, facts)) in table.schema.columns_and_facts().enumerate() {
-            existing.add(column.clone(), facts.has_type, own.contains(&position));
-        }
-        Ok(existing)
+    pub(crate) async fn stored_table(&self, node: &NodeKey, table: &TableName) -> Result<StoredTable, UploadError> {
+        Ok(self.ingest.stored_table(node, table).await?)
     }
 
     /// Returns once the rows are committed. Safe to cancel.

@@ -1,0 +1,80 @@
+//! Refuses to order a column that pushed strings have widened to TEXT, because its numbers would sort as text.
+
+use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::logical_expr::expr::WindowFunctionDefinition;
+use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
+
+use super::origins::{Origin, origin};
+use crate::Error;
+use crate::tables::read_context::ReadContext;
+
+/// Checks a lowered plan that reads `tables`. Lowering has wrapped each operand that is compared as a number.
+pub(super) fn check_order(plan: &LogicalPlan, view: &ReadContext, tables: &[(String, String)]) -> Result<(), Error> {
+    if !tables.iter().any(|(schema, table)| view.has_widened_columns(schema, table)) {
+        return Ok(());
+    }
+
+    let mut refusal = None;
+    plan.apply_with_subqueries(|node| {
+        let mut check = |operand: &Expr| {
+            for Origin { schema, own_table, own_name, .. } in origins(operand, node) {
+                refusal = refusal.take().or_else(|| view.order_refusal(&schema, &own_table, &own_name));
+            }
+        };
+        if let LogicalPlan::Sort(sort) = node {
+            sort.expr.iter().for_each(|key| check(&key.expr));
+        }
+        node.apply_expressions(|expr| {
+            expr.apply(|expr| {
+                ordered_operands(expr).into_iter().for_each(&mut check);
+                Ok(TreeNodeRecursion::Continue)
+            })
+        })
+    })?;
+    refusal.map_or(Ok(()), |why| Err(Error::Invalid(why)))
+}
+
+/// The operands whose order decides the value of `expr`.
+fn ordered_operands(expr: &Expr) -> Vec<&Expr> {
+    let is_extreme = |name: &str| ["min", "max", "least", "greatest"].iter().any(|own| name.ends_with(own));
+    match expr {
+        Expr::BinaryExpr(BinaryExpr {
+            left,
+            op: Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq,
+            right,
+        }) => {
+            vec![left, right]
+        }
+        Expr::Between(between) => vec![&between.expr, &between.low, &between.high],
+        Expr::ScalarFunction(call) if is_extreme(call.name()) => call.args.iter().collect(),
+        Expr::AggregateFunction(call) => {
+            let arguments = call.params.args.iter().filter(|_| is_extreme(call.func.name()));
+            arguments.chain(call.params.order_by.iter().map(|key| &key.expr)).collect()
+        }
+        Expr::WindowFunction(call) => {
+            let is_extreme = matches!(&call.fun, WindowFunctionDefinition::AggregateUDF(own) if is_extreme(own.name()));
+            let arguments = call.params.args.iter().filter(|_| is_extreme);
+            arguments.chain(call.params.order_by.iter().map(|key| &key.expr)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The table columns whose values `expr` can pass on unchanged, as an expression of `node`.
+fn origins(expr: &Expr, node: &LogicalPlan) -> Vec<Origin> {
+    match expr {
+        Expr::Column(column) => {
+            let of_input = |input: &LogicalPlan| Some(origin(input, input.schema().maybe_index_of_column(column)?));
+            node.inputs().into_iter().filter_map(of_input).collect()
+        }
+        Expr::Alias(alias) => origins(&alias.expr, node),
+        Expr::ScalarFunction(call) if matches!(call.name(), "coalesce" | "nvl" | "nullif") => {
+            call.args.iter().flat_map(|argument| origins(argument, node)).collect()
+        }
+        Expr::Case(case) => {
+            let results = case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
+            results.flat_map(|result| origins(result, node)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
