@@ -17,9 +17,6 @@ pub enum ParseError {
     /// The input exceeds [`Options::max_rows`](super::Options::max_rows) or
     /// [`Options::max_bytes`](super::Options::max_bytes).
     TooLarge(Invalid),
-    /// The caller must look up the table's pending columns, and parse again.
-    #[doc(hidden)]
-    NeedsColumns,
 }
 
 impl From<Invalid> for ParseError {
@@ -32,7 +29,7 @@ impl From<ParseError> for Invalid {
     fn from(error: ParseError) -> Self {
         match error {
             ParseError::Invalid(invalid) | ParseError::TooLarge(invalid) => invalid,
-            ParseError::NoColumns | ParseError::EmptyList | ParseError::NeedsColumns => Self::new(
+            ParseError::NoColumns | ParseError::EmptyList => Self::new(
                 "the input has no rows to infer the columns from",
                 "pass --schema to publish an empty table, or correct a --pattern that matches no line",
             ),

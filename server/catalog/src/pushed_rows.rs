@@ -8,6 +8,14 @@ pub fn table<'a>(state: &'a State, name: &str) -> Option<&'a Table> {
     state.tables.get(&name.parse::<TableName>().ok()?).map(AsRef::as_ref)
 }
 
+/// When a node's process or database started, by its own host's clock.
+pub fn started_at_us(state: &State, node: &NodeKey) -> Option<i64> {
+    match rows(state, node, "node_info", ["started_at"]).next()? {
+        [ValueRef::Timestamp(at_us)] => Some(at_us),
+        _ => None,
+    }
+}
+
 /// Some columns of a node's rows. Columns that the table lacks are NULL.
 pub fn rows<'a, const N: usize>(
     state: &'a State,

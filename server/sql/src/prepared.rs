@@ -98,6 +98,7 @@ impl Prepared {
                 | Command::View(_)
                 | Command::Collector(_)
                 | Command::TableOptions(_)
+                | Command::RestoreDefault(_)
                 | Command::History(_)
                 | Command::Rule(_)
                 | Command::BeginSnapshot(_)

@@ -110,11 +110,11 @@ pub(crate) async fn join(group: &Group, seed_member: SeedMember<'_>, advertise: 
     let (replica, endpoint) = (group.replica(), seed_member.endpoint);
     // The local log may be empty or lack newer members, whose messages would then be rejected.
     match members_at(seed_member.client()?.with_timeout(REFRESH_TIMEOUT), endpoint).await {
-        Ok((cluster_id, _)) if cluster_id != group.cluster_id() => tracing::warn!(
-            "the data directory belongs to another cluster than --join {endpoint}; to join that one, use a new \
-             --data-dir and an unused --id. Keep this directory, because clusters are not merged, and a restored \
-             cluster lacks the writes after its backup"
-        ),
+        Ok((cluster_id, _)) if cluster_id != group.cluster_id() => anyhow::bail!(Invalid::new(
+            format!("the data directory belongs to another cluster than --join {endpoint}"),
+            "to join that one, use a new --data-dir and an unused --id, and keep this directory, because clusters are \
+             not merged; to run this one, omit --join",
+        )),
         Ok((_, members)) => group.trust_members(members),
         Err(error) => tracing::debug!(%error, "cannot fetch the member list; using the membership in the local log"),
     }

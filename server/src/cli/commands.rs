@@ -210,6 +210,8 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
                 certs: args.certs,
                 key_file: args.key_file,
                 insecure: args.insecure,
+                all_local_users: args.all_local_users,
+                http_hosts: args.http_hosts,
                 // Parse errors do not echo the token.
                 token: args.token.map(|token| token.parse()).transpose()?,
             };

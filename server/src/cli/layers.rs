@@ -69,7 +69,10 @@ fn parse_layers(sources: &mut Vec<String>) -> Result<Cli, clap::Error> {
         words.push(word);
     }
 
-    warn_of_unknown_variables(serve);
+    if let Some(name) = unknown_variable(serve) {
+        let remedy = "remove it, or name it after a flag of `unumd serve --help`, as in UNUMD_KEY_FILE";
+        return Err(command.error(ErrorKind::UnknownArgument, format!("unknown variable {name}; {remedy}")));
+    }
     let matches = command.clone().try_get_matches_from(&words)?;
     let named = matches.subcommand_matches(SERVE).unwrap_or(named);
     let enrolls = named.contains_id("token") || file.contains_key("token");
@@ -113,18 +116,15 @@ fn beside_config(config: &Path, path: &str) -> Option<String> {
     beside.to_str().filter(|_| is_only_there).map(str::to_owned)
 }
 
-fn warn_of_unknown_variables(serve: &Command) {
-    // Skip the warnings if Kubernetes has a Service named `unumd`, for which it sets many `UNUMD_*` variables.
+/// A misspelled variable could turn off encryption or authentication.
+fn unknown_variable(serve: &Command) -> Option<String> {
+    // Kubernetes sets many `UNUMD_*` variables if it has a Service named `unumd`.
     if env("service_host").is_some() {
-        return;
+        return None;
     }
     let is_known = |name: &str| serve.get_arguments().any(|flag| variable(flag.get_id().as_str()) == name);
-    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for name in names.filter(|name| name.starts_with(&variable("")) && !is_known(name)) {
-        let remedy = "name it after a flag of `unumd serve --help`, as in UNUMD_LISTEN";
-        // Standard error may be closed.
-        let _ = writeln!(std::io::stderr(), "warning: the variable {name} is ignored; {remedy}");
-    }
+    let mut names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    names.find(|name| name.starts_with(&variable("")) && !is_known(name))
 }
 
 /// A replica with a fixed ID either bootstraps or joins.

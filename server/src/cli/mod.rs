@@ -145,6 +145,14 @@ pub(super) struct ServeArgs {
     /// Allow non-loopback listen addresses without TLS or authentication. Every client has full access.
     #[arg(long, conflicts_with = "certs")]
     pub(super) insecure: bool,
+    /// Without --certs, give every user of this host full access. By default, only root, the replica's user, unum-agent
+    /// and the members of the group unum-users have it.
+    #[arg(long, conflicts_with = "certs")]
+    pub(super) all_local_users: bool,
+    /// Comma-separated names under which browsers reach --http-listen without TLS, such as that of a reverse proxy. IP
+    /// addresses, localhost and this host's name are always accepted.
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub(super) http_hosts: Vec<String>,
     /// TOML file with server settings and default values for these flags. See docs/SETTINGS.md.
     #[arg(long)]
     pub(super) config: Option<PathBuf>,

@@ -129,7 +129,7 @@ settings! {
         queries_max: usize = 512, 8..=100_000, at_once, "Maximum number of concurrent queries per replica";
         // The same default as in TiDB.
         slow_query_threshold_ms: u64 = 300, 0..=NUMBER_MAX, at_once, "Minimum duration for a query to be recorded in slow_query";
-        redact_statements: u8 = 0, 0..=1, at_once, "If 1, the replica publishes its own statements without literals";
+        redact_statements: u8 = 1, 0..=1, at_once, "If 1, the replica publishes its own statements without literals";
         hide_history_schemas: u8 = 0, 0..=1, at_start, "If 1, SHOW DATABASES omits history and inspection";
     }
     publish: PublishSection {

@@ -48,6 +48,10 @@ pub(crate) struct Options {
     pub certificates: Option<Certificates>,
     /// Whether other hosts are served without authentication (`--insecure`).
     pub is_insecure: bool,
+    /// Whether every user of this host is served without authentication.
+    pub all_local_users: bool,
+    /// Further host names under which the HTTP port is served.
+    pub http_hosts: Vec<String>,
     /// The networks other than localhost that may read `/metrics` when authentication is enabled.
     pub metrics_from: Vec<IpNet>,
 }
@@ -153,6 +157,10 @@ pub(crate) struct Flags {
     pub certs: Option<PathBuf>,
     /// `--insecure`
     pub insecure: bool,
+    /// `--all-local-users`
+    pub all_local_users: bool,
+    /// `--http-hosts`
+    pub http_hosts: Vec<String>,
     /// `--token`
     pub token: Option<EnrolmentToken>,
 }
@@ -177,6 +185,8 @@ impl Flags {
             metrics_from: Vec::new(),
             certs: None,
             insecure: false,
+            all_local_users: false,
+            http_hosts: Vec::new(),
             token: None,
         }
     }
@@ -246,6 +256,8 @@ pub(crate) fn build(flags: Flags, file: File) -> Result<Options, Invalid> {
         file,
         is_safe: flags.safe,
         is_insecure: flags.insecure,
+        all_local_users: flags.all_local_users,
+        http_hosts: flags.http_hosts,
         audit_copy: flags.audit_log,
         metrics_from: flags.metrics_from,
     })

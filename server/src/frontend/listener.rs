@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 use unum_proto::pki::tls::Certificates;
 
 use super::connections::{Bounds, Connections, MemberAddresses, SharedSlots};
+use super::local_users::LocalUsers;
 
 /// The listen backlog, capped by `net.core.somaxconn`. On overflow a client can consider itself connected, and a MySQL
 /// client would then wait forever for the server's greeting.
@@ -48,6 +49,7 @@ pub(crate) struct Listener {
     addr: SocketAddr,
     /// Enables mutual TLS if set.
     certificates: Option<Certificates>,
+    local_users: LocalUsers,
     slots: SharedSlots,
 }
 
@@ -69,13 +71,13 @@ impl Listener {
             std::io::Error::new(error.kind(), format!("cannot listen on {addr}: {error}; {remedy}"))
         })?;
         let addr = socket.local_addr()?;
-        Ok(Self { socket, addr, certificates: None, slots: SharedSlots::default() })
+        Ok(Self { socket, addr, certificates: None, local_users: LocalUsers::Admitted, slots: SharedSlots::default() })
     }
 
-    /// Enables mutual TLS if certificates are given.
+    /// Enables mutual TLS if certificates are given, and sets the local users that are served.
     #[must_use]
-    pub(crate) fn secured(self, certificates: Option<Certificates>) -> Self {
-        Self { certificates, ..self }
+    pub(crate) fn secured(self, certificates: Option<Certificates>, local_users: LocalUsers) -> Self {
+        Self { certificates, local_users, ..self }
     }
 
     /// Duplicates the socket. Both handles share one backlog, so no connection is lost when another server takes over.
@@ -88,6 +90,7 @@ impl Listener {
             socket: TcpListener::from_std(socket)?,
             addr: self.addr,
             certificates: self.certificates.clone(),
+            local_users: self.local_users,
             slots: SharedSlots::default(),
         })
     }
@@ -107,6 +110,10 @@ impl Listener {
     /// The server's TLS certificates.
     pub(super) fn certificates(&self) -> Option<Certificates> {
         self.certificates.clone()
+    }
+
+    pub(super) fn local_users(&self) -> LocalUsers {
+        self.local_users
     }
 
     /// The slots that this listener has once it accepts connections.

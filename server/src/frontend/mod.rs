@@ -8,6 +8,7 @@
 //! - `publishing`: the publisher protocol, which gRPC and HTTP share.
 //! - [`listener`]: listening sockets.
 //! - [`connections`], `connection_limits`: connection admission control.
+//! - [`local_users`]: the local users that a replica without authentication serves.
 //! - `overload`: load shedding, and the pacing of retries.
 //! - [`tls`], [`revocations`], `credentials`: TLS and client credentials.
 //! - `wrong_protocol`: errors for clients on the wrong port.
@@ -20,6 +21,7 @@ mod flight;
 pub(crate) mod grpc;
 pub(crate) mod http;
 pub(crate) mod listener;
+pub(crate) mod local_users;
 pub(crate) mod mysql;
 mod overload;
 pub(crate) mod publishing;

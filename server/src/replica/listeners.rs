@@ -3,12 +3,13 @@
 use std::net::SocketAddr;
 
 use unum_common::runtime::run_on;
-use unum_proto::pki::tls::Certificates;
 
 use super::services::Context;
+use crate::config::Options;
 use crate::frontend::grpc::{self, Services};
-use crate::frontend::http::{self, Probes, QueryApi, Trusted};
+use crate::frontend::http::{self, HostNames, Probes, QueryApi, Trusted};
 use crate::frontend::listener::{self, Listener};
+use crate::frontend::local_users::LocalUsers;
 use crate::frontend::mysql::{self, Authenticator};
 use crate::frontend::publishing::Publishing;
 use crate::service::ingest::upload::UploadService;
@@ -25,10 +26,12 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    /// Enables mutual TLS if certificates are given.
+    /// Limits who is served: by mutual TLS, or else by local user.
     #[must_use]
-    pub(crate) fn secured(self, certificates: &Option<Certificates>) -> Self {
-        let secured = |listener: Listener| listener.secured(certificates.clone());
+    pub(crate) fn secured(self, options: &Options) -> Self {
+        let serves_all = options.certificates.is_some() || options.is_insecure || options.all_local_users;
+        let local_users = if serves_all { LocalUsers::All } else { LocalUsers::Admitted };
+        let secured = |listener: Listener| listener.secured(options.certificates.clone(), local_users);
         Self {
             clients: secured(self.clients),
             peers: secured(self.peers),
@@ -130,7 +133,8 @@ impl Context<'_> {
         let Services { group, ingest, query, config, log_ins, revocations, .. } = services;
         let certificates = &self.options.certificates;
         let local_only = certificates.is_none() && !self.options.is_insecure;
-        let api = QueryApi { queries: query.clone(), log_ins: log_ins.clone(), local_only };
+        let hosts = HostNames::new(&self.options.http_hosts, local_only || listener.addr().ip().is_loopback());
+        let api = QueryApi { queries: query.clone(), log_ins: log_ins.clone(), local_only, hosts };
         let publishers = http::Publishers {
             uploads: UploadService::new(ingest.clone()),
             publishing: Publishing::new(group.clone(), ingest.clone(), config.clone()),

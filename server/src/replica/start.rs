@@ -34,7 +34,7 @@ pub(super) async fn start(
     program: &Program,
     waits: &(dyn Fn(String) + Sync),
 ) -> anyhow::Result<Replica> {
-    let listeners = listeners.secured(&options.certificates);
+    let listeners = listeners.secured(&options);
     let addresses = listeners.addresses();
     let storage = open_storage(&options, &listeners, &telemetry, waits).await?;
     let alert_settings = watch::Sender::new(options.file.alert_settings());

@@ -26,14 +26,14 @@ pub(in crate::trials) const TRIAL: Trial = Trial {
     cases: &[
         // Standbys must not use up the small stages.
         fault!(Manual redis_memory_limit_in_bytes on Layout::of(Redis, 3, 3), [
-            Admin(EVICTS), Admin("CONFIG REWRITE"), RollOut("maxmemory = 2048"), StopsAfter(1), Says("evicted keys"),
+            Admin(EVICTS), Admin("CONFIG REWRITE"), RollOut("maxmemory = 2048 FORCE"), StopsAfter(1), Says("evicted keys"),
         ]),
         fault!(Manual postgres_missing_synchronous_standby on Layout::of(Postgres, 3, 3), [
             RollOut("synchronous_standby_names = 'nobody'"), StopsAfter(1),
         ]),
         // The guard must keep its evidence.
         fault!(Area redis_evicts_once on Layout::of(Redis, 3, 0), [
-            Admin(EVICTS), Admin("CONFIG REWRITE"), RollOut("maxmemory = '8mb'"), StopsAfter(1), Says("evicted keys"),
+            Admin(EVICTS), Admin("CONFIG REWRITE"), RollOut("maxmemory = '8mb' FORCE"), StopsAfter(1), Says("evicted keys"),
         ]),
         fault!(Manual mysql_fails_after_the_pools_reconnect on Layout::of(Mysql, 2, 0), [
             RollOut("max_join_size = 10"), Answers(1, "SELECT @@GLOBAL.max_join_size", "10"), ReconnectPools,

@@ -36,6 +36,7 @@ const AGENT_METHODS: &[&str] = &[
     "Sessions/ReportKill",
     "Sessions/WatchKills",
     "Settings/Read",
+    "Tables/Describe",
     "Tables/FindTextColumns",
 ];
 

@@ -9,7 +9,7 @@ use unum_sdk::config::ConfigRequest;
 
 /// An allowlist of keys with `*` wildcards, such as `log.*,raftstore.store-pool-size`. The default allows every key.
 #[derive(Debug, Clone, Default)]
-pub struct SettableKeys(Option<Regex>);
+pub struct SettableKeys(Vec<Regex>);
 
 impl FromStr for SettableKeys {
     type Err = Invalid;
@@ -21,14 +21,21 @@ impl FromStr for SettableKeys {
         let regex = if patterns.is_empty() { "[^\\s\\S]".to_owned() } else { format!("^(?:{})$", patterns.join("|")) };
         let regex = Regex::new(&regex);
         regex
-            .map(|regex| Self(Some(regex)))
+            .map(|regex| Self(vec![regex]))
             .map_err(|e| Invalid::new(e.to_string(), "list fewer keys, or use a pattern such as log.*"))
     }
 }
 
 impl SettableKeys {
+    /// The keys that both lists allow.
+    #[must_use]
+    pub(crate) fn within(mut self, other: Self) -> Self {
+        self.0.extend(other.0);
+        self
+    }
+
     fn has(&self, key: &str) -> bool {
-        self.0.as_ref().is_none_or(|keys| keys.is_match(key))
+        self.0.iter().all(|keys| keys.is_match(key))
     }
 
     /// The outcome for a key that may not be set.
@@ -71,6 +78,8 @@ mod tests {
         }
         assert!(!"".parse::<SettableKeys>().unwrap().has("log.level"));
         assert!(SettableKeys::default().has("log.level"));
+        let both = "a,b".parse::<SettableKeys>().unwrap().within("b,c".parse().unwrap());
+        assert_eq!(["a", "b", "c"].map(|key| both.has(key)), [false, true, false]);
     }
 
     #[tokio::test]

@@ -66,6 +66,11 @@ pub struct ConfigArgs {
 }
 
 impl ConfigArgs {
+    /// The keys that `--config-keys` allows.
+    pub fn keys(&self) -> SettableKeys {
+        self.config_keys.clone().unwrap_or_default()
+    }
+
     /// Whether any flag describes the settings of a node.
     pub fn is_given(&self) -> bool {
         self.config_file.is_some()

@@ -47,11 +47,13 @@ struct Running {
     task: JoinHandle<()>,
 }
 
-/// Publishes the nodes of the file until `end` completes. `state_dir` applies unless the file has one.
+/// Publishes the nodes of the file until `end` completes. `state_dir` applies unless the file has one. Settings must
+/// be allowed by both `keys` and the file.
 pub async fn run(
     Manifest { mut shared, stamp: mut known, file }: Manifest,
     client: Client,
     state_dir: Option<PathBuf>,
+    keys: SettableKeys,
     file_problem: FileProblem,
     program: &Program,
     end: impl Future,
@@ -68,10 +70,10 @@ pub async fn run(
         client,
         program: program.clone(),
         state_dir,
-        config_keys: file
-            .config_keys
-            .clone()
-            .map_or_else(|| Ok(SettableKeys::default()), |keys| keys.join(",").parse())?,
+        config_keys: match &file.config_keys {
+            Some(listed) => keys.within(listed.join(",").parse()?),
+            None => keys,
+        },
         host,
         file_problem,
         clusters: TaskTracker::new(),

@@ -141,7 +141,7 @@ impl Machine {
         before.pending_edits.retain(|key| !keys.contains(key));
         if !before.pending_edits.is_empty() {
             let edits = listed(&before.pending_edits, ", ");
-            if first.confirm_within.is_some() {
+            if first.undoes.is_none() && !first.removes_override {
                 let why = format!(
                     "the reload would also activate edits of {edits}, which a rollback cannot undo; reload or remove \
                      them first"

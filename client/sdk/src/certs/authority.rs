@@ -179,6 +179,18 @@ pub fn issue(who: Who, out: &Path, mut hosts: Vec<String>, dir: &Path, days: u16
     write(out, &files)
 }
 
+/// Returns a PEM certificate of the CA in `dir` that is valid only for `hosts`, for browsers to trust.
+///
+/// # Errors
+/// If `dir` is not a CA, or a host is invalid.
+pub fn for_browsers(dir: &Path, hosts: &[String]) -> Result<String, String> {
+    let mut params = issuer::authority_for_browsers(authority_id(dir)?, hosts).map_err(|e| e.to_string())?;
+    // The default derives from the key, and Firefox rejects a second certificate with the same issuer and number.
+    params.serial_number = Some(rand::random::<u64>().into());
+    let key = KeyPair::from_pem(&read_file(dir, REPLICAS_KEY_FILE)?).map_err(of_rcgen)?;
+    Ok(params.self_signed(&key).map_err(of_rcgen)?.pem())
+}
+
 /// Whether `dir` contains a CA's signing key.
 #[doc(hidden)]
 pub fn has_signing_key(dir: &Path) -> bool {

@@ -84,8 +84,6 @@ impl HostArgs {
             ("--processes", self.processes != PROCESSES_DEFAULT),
             ("--command-lines", self.command_lines),
             ("--whole-host", self.whole_host),
-            // The other flags for settings conflict with --config.
-            ("--config-keys", self.settings.is_given()),
         ];
         own.into_iter().chain(self.identity.optional_flags()).filter_map(|(flag, is_given)| is_given.then_some(flag))
     }
@@ -171,17 +169,17 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         let client = client.clone();
         tokio::spawn(async move { keep_renewed(&dir, &client).await });
     }
-    let problem = FileProblem::default();
+    let (problem, keys) = (FileProblem::default(), host.settings.keys());
     match manifest {
         None => publish_host(host, &client, problem, program, end, hangups).await,
-        Some(manifest) if !is_default => supervisor::run(manifest, client, None, problem, program, end).await,
+        Some(manifest) if !is_default => supervisor::run(manifest, client, None, keys, problem, program, end).await,
         Some(manifest) => {
             if let Some(name) = AgentIdentity::of(&connection)?.enrolled_name() {
                 host.identity.name_after(name);
             }
             let _announcement = RunningAgent::of(&connection).announce(&state_dir)?;
             let databases =
-                supervisor::run(manifest, client.clone(), Some(state_dir), problem.clone(), program, end.clone());
+                supervisor::run(manifest, client.clone(), Some(state_dir), keys, problem.clone(), program, end.clone());
             tokio::try_join!(publish_host(host, &client, problem, program, end, hangups), databases).map(drop)
         }
     }
@@ -235,7 +233,7 @@ async fn publish_host(
     }
     let follows_route = args.identity.finds_ip();
     let state_dir = args.identity.state_dir().map(Path::to_owned);
-    let publisher = args.identity.publisher(client, Kind::Agent, host_ip(), ttl)?;
+    let publisher = args.identity.publisher(client, Kind::Agent, args.identity.describe(host_ip(), ttl, None)?)?;
     tracing::info!(node = %publisher.node().key, ip = publisher.node().ip, interval = ?args.interval, "agent started");
     let described = publisher.node().clone();
     let mut node = Node::new(publisher, follows_route);

@@ -61,6 +61,15 @@ pub(crate) enum CertCommand {
         #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..=3650))]
         days: u16,
     },
+    /// Print the CA certificate for browsers to import. It is valid only for the given hosts.
+    Browser {
+        /// DNS name or IP address of a replica. Repeat it for every --host value in the replicas' certificates.
+        #[arg(long = "host", value_name = "HOST", required = true, value_delimiter = ',')]
+        hosts: Vec<String>,
+        /// CA directory, as created by `unum cert init` or `unum setup` (cluster/authority).
+        #[arg(long, default_value = "authority")]
+        authority: PathBuf,
+    },
     /// Revoke all certificates issued so far for an identity, and close their connections.
     Revoke {
         /// Identity: replica/ID, node/TYPE/ID or user/NAME.
@@ -94,11 +103,12 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
             ))
         }
         CertCommand::Init { authority } => init(&authority),
-        CertCommand::Issue { who, out, hosts, authority, days } => {
-            if authority::has_signing_key(&out) {
-                warn("--out contains the CA's keys, so do not hand it out; repeat the command with a new directory");
-            }
-            issue(who, &out, hosts, &authority, days)
+        CertCommand::Issue { out, .. } if authority::has_signing_key(&out) => {
+            Err(format!("{} contains the CA's keys, so it cannot be handed out; choose another --out", out.display()))
+        }
+        CertCommand::Issue { who, out, hosts, authority, days } => issue(who, &out, hosts, &authority, days),
+        CertCommand::Browser { hosts, authority } => {
+            authority::for_browsers(&authority, &hosts).map(|pem| pem.trim_end().to_owned())
         }
         CertCommand::Rotate { authority, out } => authority::rotate(&authority, &out),
         CertCommand::FinishRotation { authority } => {

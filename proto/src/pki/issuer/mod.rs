@@ -10,7 +10,7 @@ mod signing;
 #[cfg(feature = "full")]
 pub(crate) use self::signing::Signer;
 #[cfg(feature = "full")]
-pub use self::signing::{add_hosts, authority, holding, issuer, owner};
+pub use self::signing::{add_hosts, authority, authority_for_browsers, holding, issuer, owner};
 
 /// Certificates are backdated by this much, to tolerate clock skew.
 pub const BACKDATE: std::time::Duration = std::time::Duration::from_secs(3600);

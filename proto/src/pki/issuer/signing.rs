@@ -1,8 +1,11 @@
 //! Builds and signs certificates with rcgen.
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, SignatureAlgorithm,
+    BasicConstraints, CertificateParams, CidrSubnet, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, PKCS_ECDSA_P256_SHA256, PublicKeyData,
+    SanType, SignatureAlgorithm,
 };
 use rustls::pki_types::ServerName;
 use time::{Duration, OffsetDateTime};
@@ -37,6 +40,44 @@ pub fn authority(signs_for: IssuerKind, id: AuthorityId) -> CertificateParams {
         IssuerKind::Clients => "clients",
     };
     signer(format!("unum {name} {id}"), 1)
+}
+
+/// Returns the parameters of a second certificate for the key of the replicas' CA, which is valid only for `hosts`.
+///
+/// # Errors
+/// If a host is not a valid IP address or DNS name.
+pub fn authority_for_browsers(id: AuthorityId, hosts: &[String]) -> Result<CertificateParams, Invalid> {
+    let (mut names, mut permitted, mut excluded) = (Vec::new(), Vec::new(), Vec::new());
+    for host in hosts {
+        match host_name(host)? {
+            SanType::DnsName(name) => names.push(name.as_str().to_ascii_lowercase()),
+            SanType::IpAddress(address) => permitted.push(subnet(address, if address.is_ipv4() { 32 } else { 128 })),
+            _ => {}
+        }
+    }
+    // A kind of name without a permitted subtree would be unconstrained.
+    if permitted.is_empty() {
+        excluded.extend([subnet(Ipv4Addr::UNSPECIFIED.into(), 0), subnet(Ipv6Addr::UNSPECIFIED.into(), 0)]);
+    }
+    if names.is_empty() {
+        permitted.push(GeneralSubtree::DnsName("invalid".into()));
+    }
+    for name in &names {
+        permitted.push(GeneralSubtree::DnsName(name.clone()));
+        // A name also permits the names below it. For a host named `app`, that is a top-level domain.
+        let below = format!(".{name}");
+        if !names.iter().any(|other| other.ends_with(&below)) {
+            excluded.push(GeneralSubtree::DnsName(below));
+        }
+    }
+    let mut params = authority(IssuerKind::Replicas, id);
+    params.name_constraints = Some(NameConstraints { permitted_subtrees: permitted, excluded_subtrees: excluded });
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    Ok(params)
+}
+
+fn subnet(address: IpAddr, prefix: u8) -> GeneralSubtree {
+    GeneralSubtree::IpAddress(CidrSubnet::from_addr_prefix(address, prefix))
 }
 
 /// Returns the parameters of a replica's signing (intermediate CA) certificate.
@@ -96,15 +137,18 @@ pub fn owner(identity: &Identity, days: u16) -> Result<CertificateParams, Invali
 /// If a host is not a valid IP address or DNS name.
 pub fn add_hosts(params: &mut CertificateParams, hosts: &[String]) -> Result<(), Invalid> {
     for host in hosts {
-        let wrong = || Invalid::new(format!("invalid host {host:?}"), "use a host name or IP address without a port");
-        let name = ServerName::try_from(host.trim_matches(['[', ']'])).map_err(|_| wrong())?;
-        params.subject_alt_names.push(match name {
-            ServerName::IpAddress(address) => SanType::IpAddress(address.into()),
-            ServerName::DnsName(name) => SanType::DnsName(name.as_ref().try_into().map_err(|_| wrong())?),
-            _ => return Err(wrong()),
-        });
+        params.subject_alt_names.push(host_name(host)?);
     }
     Ok(())
+}
+
+fn host_name(host: &str) -> Result<SanType, Invalid> {
+    let wrong = || Invalid::new(format!("invalid host {host:?}"), "use a host name or IP address without a port");
+    match ServerName::try_from(host.trim_matches(['[', ']'])).map_err(|_| wrong())? {
+        ServerName::IpAddress(address) => Ok(SanType::IpAddress(address.into())),
+        ServerName::DnsName(name) => Ok(SanType::DnsName(name.as_ref().try_into().map_err(|_| wrong())?)),
+        _ => Err(wrong()),
+    }
 }
 
 /// A requester's P-256 public key. The private key stays with the requester.

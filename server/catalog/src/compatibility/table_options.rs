@@ -1,12 +1,11 @@
 //! Recorded workloads for the keys, counters and reservations of tables.
 
 use unum_proto::model::{
-    FeatureLevel, NodeDescription, NodeKey, Push, Row, TableDeclaration, TableName, TableSnapshot, Value,
+    DataType, FeatureLevel, NodeDescription, NodeKey, Push, Row, TableDeclaration, TableName, TableSnapshot, Value,
 };
-use unum_proto::stored::DeclareTypes;
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::history_step::Kind as Step;
-use unum_proto::stored::{ReserveTable, SetTableKeys, TableKeys};
+use unum_proto::stored::{DeclareTypes, ReserveTable, SetTableKeys, TableKeys};
 
 use super::recorder::{Recorder, Workload, node, table};
 use crate::change::CatalogChange;

@@ -38,7 +38,7 @@ impl State {
     }
 
     /// Returns the targets whose state must be updated from the node's published settings: values that took effect
-    /// after a restart, and enforced values that have drifted.
+    /// after a restart or were undone by one, and enforced values that have drifted.
     pub(crate) fn decided_by_rows(&self, node: &NodeKey) -> Vec<(ChangeId, Setting, Target)> {
         let decided = |setting: Setting| {
             let desired = self.desired_value(&setting)?;
@@ -67,6 +67,7 @@ impl State {
                 {
                     TargetState::Decided(ConfigOutcome::Applied)
                 }
+                (_, None | Some(false)) => self.after_restart(desired.change, &setting, target, &desired.value)?.0,
                 _ => return None,
             };
             Some((desired.change, setting, Target { state, ..target.clone() }))
@@ -206,6 +207,12 @@ impl Transition<'_> {
                     config_row(self.state, node, &setting.key).and_then(|row| row.value.map(str::to_owned))
             {
                 self.canonicalize(change, &setting, &value);
+            }
+            let known = self.state.target(change, &setting).zip(self.state.desired_value(&setting));
+            let restarted =
+                known.and_then(|(known, desired)| self.state.after_restart(change, &setting, known, &desired.value));
+            if let Some((_, count)) = restarted {
+                self.edit_details(change, &setting, |details| details.quick_restarts = count);
             }
             if target.state == TargetState::Pending && self.state.apply_rules().keeps_service_values() {
                 self.edit_details(change, &setting, |details| details.is_established = true);

@@ -71,7 +71,16 @@ impl Transition<'_> {
         let is_undo = before.is_undo && !is_set;
         // An enforced value is canonical already. The node's record may have had another value.
         let canonical = canonical.filter(|_| is_set && !before.is_enforced);
-        let details = TargetDetails { warning, added_override, is_verified, is_undo, delay: None, ..before };
+        let server_started_at_us = self.state.start_to_watch(setting, outcome, warning.as_deref());
+        let details = TargetDetails {
+            warning,
+            added_override,
+            is_verified,
+            is_undo,
+            server_started_at_us,
+            delay: None,
+            ..before
+        };
         self.put_details(change, setting, details);
         if let Some(canonical) = canonical {
             self.canonicalize(change, setting, &canonical);

@@ -11,6 +11,7 @@
 //! - `rollout`: the stages of a guarded rollout.
 //! - `confirm`: the values that nodes revert if they lose contact during a stage.
 //! - `restore`: the values that the rollback of a rollout restores.
+//! - `volatile`: the values that a database gets again after a restart.
 //! - `undo`: the records and the enforcement that a rollback restores.
 //! - `converge`: progress according to the nodes' reports and pushes.
 //! - `details`: canonical values, warnings and overrides that nodes report.
@@ -57,6 +58,7 @@ pub(crate) mod type_values;
 mod undo;
 mod usage;
 mod values;
+mod volatile;
 
 use std::sync::Arc;
 

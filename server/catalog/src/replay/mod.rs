@@ -116,6 +116,8 @@ since! {
         shares_long_values,
         /// The catalog records which types were declared, and which rows were appended.
         records_intent_of_pushes,
+        /// A value that a restart of a database has undone is sent again.
+        reapplies_after_restarts,
     }
 }
 

@@ -297,6 +297,10 @@ fn object(statement: &mut Cursor<'_>, kinds: &BTreeSet<&str>, context: &Context<
         return table(current_schema(context.session()), &first);
     }
     match first == DEFAULT_SCHEMA && statement.take_token(&Token::Mul) {
+        // In MySQL, this grants nothing outside the schema.
+        true if kinds.contains("ALL") => Err(Error::Invalid(format!(
+            "ALL ON {DEFAULT_SCHEMA}.* is ambiguous; use SELECT ON * for the tables, or ALL ON *.* for every privilege"
+        ))),
         true => Ok(Object::Everything),
         false => table(&first, &word(statement, "a table")?),
     }

@@ -19,6 +19,8 @@ use crate::variables::Context;
 #[non_exhaustive]
 pub struct OptionsChange {
     pub change: Kind,
+    /// Whether a reservation may delete rows.
+    pub force: bool,
     pub change_key: Option<String>,
 }
 
@@ -32,7 +34,8 @@ pub(super) fn parse(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result
     if is_built_in(table.as_str()) {
         return Err(Error::Invalid(format!("{CLUSTER_PREFIX}{table} is a built-in table, which has no options")));
     }
-    Ok(Command::TableOptions(OptionsChange { change, change_key: change_key::at_end(statement)? }))
+    let force = matches!(change, Kind::ReserveTable(_)) && statement.take("FORCE");
+    Ok(Command::TableOptions(OptionsChange { change, force, change_key: change_key::at_end(statement)? }))
 }
 
 fn options_change(statement: &mut Cursor<'_>, table: &TableName) -> Result<Option<Kind>, Error> {

@@ -26,6 +26,8 @@ const SIZES: &[(&str, u64)] = &[("KIB", 1 << 10), ("MIB", 1 << 20), ("GIB", 1 <<
 pub struct HistoryStatement {
     /// The operation to perform.
     pub action: HistoryAction,
+    /// Whether `EXCLUDE` may omit an excluded table.
+    pub force: bool,
     /// The explicit idempotency key.
     pub change_key: Option<String>,
 }
@@ -85,9 +87,10 @@ pub(super) fn parse(
     context: &Context<'_>,
 ) -> Result<HistoryStatement, Error> {
     let action = grammar(statement, context)?;
+    let force = matches!(action, HistoryAction::Alter(_)) && statement.take("FORCE");
     let change_key = statement.take("CHANGE").then(|| change_key::parse(statement)).transpose()?;
     statement.end("end of statement or CHANGE KEY 'text'")?;
-    Ok(HistoryStatement { action, change_key })
+    Ok(HistoryStatement { action, force, change_key })
 }
 
 pub(super) fn create_sample(_: &mut Cursor<'_>, _: &Context<'_>) -> Result<HistoryAction, Error> {

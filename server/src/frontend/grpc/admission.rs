@@ -28,6 +28,7 @@ const METHODS: [(&str, Option<&str>); 10] = [
     ("/unum.v1.Sessions/ReportKill", None),
     ("/unum.v1.Sessions/WatchKills", None),
     ("/unum.v1.Settings/Read", None),
+    ("/unum.v1.Tables/Describe", None),
     ("/unum.v1.Tables/FindTextColumns", None),
 ];
 

@@ -57,6 +57,7 @@ const METHODS: [(&str, &[Kind]); 41] = [
     ("/unum.v1.Sessions/ReportKill", ALL),
     ("/unum.v1.Sessions/WatchKills", ALL),
     ("/unum.v1.Settings/Read", ALL),
+    ("/unum.v1.Tables/Describe", ALL),
     ("/unum.v1.Tables/FindTextColumns", ALL),
     ("/unum.v1.Upgrade/Finalize", USERS),
     ("/unum.v1.Upgrade/Status", USERS),

@@ -61,7 +61,7 @@ pub(super) fn connections(
         PortRole::Peers => (Callers::Replicas, connection_limits::of_peers()),
         PortRole::Clients => (Callers::All, connection_limits::of_clients()),
     };
-    let certificates = listener.certificates();
+    let (certificates, local_users) = (listener.certificates(), listener.local_users());
     let bounds = if certificates.is_some() { bounds.encrypted() } else { bounds };
     let turned = Rejections::new(replica, certificates.clone(), callers);
     let without_place = turned.clone();
@@ -80,6 +80,10 @@ pub(super) fn connections(
                 Opening::Silent => Protocol::MySql.reject(connection, "gRPC").await,
                 Opening::Other if certificates.is_some() => turned.reject_unauthenticated(connection.into_stream()),
                 Opening::Other | Opening::Tls => {
+                    if let Err(why) = local_users.admit(&connection).await {
+                        turned.reject_local_user(connection.into_stream(), why);
+                        return None;
+                    }
                     let is_costly = certificates.is_some() || run_queue::has_backlog(&Handle::current());
                     let turns = match &handshakes {
                         Some(handshakes) if is_costly => handshakes.admit(&connection).await?,

@@ -59,6 +59,11 @@ impl Rejections {
         self.reject(ready(Ok(stream)), Status::unauthenticated(MESSAGE));
     }
 
+    /// Rejects a local user who has no access.
+    pub(super) fn reject_local_user(&self, stream: TcpStream, why: String) {
+        self.reject(ready(Ok(stream)), Status::permission_denied(why));
+    }
+
     /// Responds to every request with `status`.
     fn reject<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         &self,

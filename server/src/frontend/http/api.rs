@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::host_names::HostNames;
 use crate::service::auth::login::LogInService;
 use crate::service::query::QueryService;
 
@@ -14,4 +15,6 @@ pub(crate) struct QueryApi {
     pub log_ins: LogInService,
     /// Rejects SQL from other hosts. Set without `--certs` and `--insecure`, where the port may be open only for monitoring.
     pub local_only: bool,
+    /// The names that are served without TLS.
+    pub hosts: HostNames,
 }

@@ -55,6 +55,8 @@ pub(super) struct Caller {
     pub is_local: bool,
     /// Whether the client's host is [`Trusted`].
     pub is_trusted: bool,
+    /// Why the connection's local user gets only the probes and metrics.
+    pub refusal: Option<Arc<str>>,
     /// Whether the connection uses TLS.
     pub is_tls: bool,
     /// The identity in the client's certificate.
@@ -66,7 +68,8 @@ impl Caller {
     pub(super) fn new(socket: &TcpConnectInfo, trusted: &Trusted) -> Self {
         let host = socket.remote_addr().map_or(IpAddr::from([0, 0, 0, 0]), |from| from.ip().to_canonical());
         let is_local = host.is_loopback() || socket.local_addr().is_some_and(|at| at.ip().to_canonical() == host);
-        Self { host, is_local, is_trusted: is_local || trusted.contains(host), is_tls: false, certificate: None }
+        let is_trusted = is_local || trusted.contains(host);
+        Self { host, is_local, is_trusted, refusal: None, is_tls: false, certificate: None }
     }
 
     /// The same client after a TLS handshake.
@@ -114,6 +117,9 @@ impl QueryApi {
                 caller.host,
             )));
         }
+        if let Some(why) = &caller.refusal {
+            return Err(Problem::forbidden(why.to_string()));
+        }
         if self.lacks_tls(caller) {
             return Err(Problem::forbidden("this cluster requires TLS; connect with https://"));
         }
@@ -125,12 +131,12 @@ impl QueryApi {
             true if is_browser && !caller.is_tls => "over plain HTTP; use https://,",
             true => return Ok(()),
         };
-        if origin::is_private_name(host) {
+        if self.hosts.contains(host) {
             return Ok(());
         }
         Err(Problem::forbidden(format!(
-            "host {host:?} is rejected to prevent DNS rebinding {remedy} an IP address, a host name without dots, or a \
-             private domain (.local, .internal)"
+            "host {host:?} is rejected to prevent DNS rebinding {remedy} an IP address or the replica's host name, or \
+             add this name to unumd's --http-hosts"
         )))
     }
 

@@ -12,6 +12,7 @@ mod cookie;
 mod events;
 mod fields;
 mod follow;
+mod host_names;
 mod json_fields;
 mod origin;
 mod over_limit;
@@ -51,6 +52,7 @@ pub(crate) use self::api::QueryApi;
 pub(crate) use self::auth::Trusted;
 use self::auth::{Caller, SEND_CREDENTIALS, untrusted_host};
 use self::bodies::Bodies;
+pub(crate) use self::host_names::HostNames;
 use self::over_limit::{Cause, OverLimit};
 pub(crate) use self::probes::Probes;
 use self::problem::Problem;
@@ -58,6 +60,7 @@ use self::push::memory::Pool;
 use super::connection_limits::HTTP_CONNECTIONS_MAX;
 use super::connections::{Accepted, Bounds, Connection, MemberAddresses, SharedSlots};
 use super::listener::Listener;
+use super::local_users::LocalUsers;
 use super::publishing::Publishing;
 use super::revocations::Revocations;
 use super::tls::secure;
@@ -162,13 +165,13 @@ async fn serve_routes(listener: Listener, mut server: Server, stop: Cancellation
         .layer(middleware::map_response(add_security_headers));
     server.probes =
         over_limit::routes(server.probes, server.shed.clone()).layer(middleware::map_response(add_security_headers));
-    let (certificates, server) = (listener.certificates(), Arc::new(server));
+    let (certificates, local_users, server) = (listener.certificates(), listener.local_users(), Arc::new(server));
     let connections = listener.connections(Bounds::of(HTTP_CONNECTIONS_MAX), MemberAddresses::default());
     let connections = connections.borrowing_from(server.client_slots.clone());
     let serve = |connection: Connection, room: Room| {
         let (certificates, server, stop) = (certificates.clone(), Arc::clone(&server), stop.clone());
         async move {
-            if let Err(error) = serve_one(connection, room, certificates.as_ref(), &server, stop).await {
+            if let Err(error) = serve_one(connection, room, certificates.as_ref(), local_users, &server, stop).await {
                 tracing::debug!(%error, "HTTP connection closed");
             }
         }
@@ -199,12 +202,17 @@ async fn serve_one(
     connection: Connection,
     room: Room,
     certificates: Option<&unum_proto::pki::tls::Certificates>,
+    local_users: LocalUsers,
     server: &Server,
     stop: CancellationToken,
 ) -> std::io::Result<()> {
     let mut caller = Caller::new(&connection.connect_info(), &server.trusted);
     let slot = connection.slot_handle();
     let Some(opening) = stop.run_until_cancelled(Opening::of(&connection)).await else { return Ok(()) };
+    if caller.is_local {
+        let Some(admitted) = stop.run_until_cancelled(local_users.admit(&connection)).await else { return Ok(()) };
+        caller.refusal = admitted.err().map(Arc::from);
+    }
     let stream = match (opening?, certificates) {
         (Opening::Silent, _) => {
             wrong_protocol::log_silence(&caller.host());

@@ -1,10 +1,8 @@
-//! Protection against cross-site request forgery (CSRF) and DNS rebinding.
+//! Protection against cross-site request forgery (CSRF).
 //!
 //! Any web page can make a browser send requests to a replica, including one that only listens on loopback. Browsers
 //! label such requests with `Origin` or `Sec-Fetch-Site`, which pages cannot set. A page of another origin cannot add the
 //! `Unum-Console` header either: that needs a CORS preflight, which no route grants.
-
-use std::net::IpAddr;
 
 use axum::http::HeaderName;
 use axum::http::header::{HOST, ORIGIN};
@@ -59,51 +57,4 @@ impl Initiator {
 pub(super) fn host(head: &Parts) -> &str {
     let header = head.headers.get(HOST).and_then(|host| host.to_str().ok());
     header.or_else(|| head.uri.authority().map(Authority::as_str)).unwrap_or_default()
-}
-
-/// Whether a host is outside the public DNS, so that a website cannot point its own name at a replica.
-pub(super) fn is_private_name(host: &str) -> bool {
-    const NEVER_PUBLIC: [&str; 7] = ["local", "localhost", "internal", "lan", "home", "corp", "test"];
-    const HOME: &str = "home.arpa";
-    let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
-    let name = name.trim_end_matches('.');
-    let is_address = name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    let top_level = name.rsplit_once('.').map(|(_, last)| last);
-    // Other names under .arpa are delegated to the owners of addresses.
-    let is_home =
-        name.to_ascii_lowercase().strip_suffix(HOME).is_some_and(|name| name.is_empty() || name.ends_with('.'));
-    is_address
-        || is_home
-        || top_level.is_none_or(|top_level| NEVER_PUBLIC.iter().any(|known| known.eq_ignore_ascii_case(top_level)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn host_names_are_classified_as_private_or_public() {
-        for private in [
-            "10.0.0.1:7401",
-            "[::1]:7401",
-            "localhost:7401",
-            "db-1",
-            "unum-0.unum.default.svc.cluster.local:7401",
-            "db.home.arpa",
-            "",
-        ] {
-            assert!(is_private_name(private), "{private}");
-        }
-        for public in [
-            "example.com:7401",
-            "rebound.example.com",
-            "10.0.0.1.example.com:80",
-            "1.2.3",
-            "example.com.:7401",
-            "a.8.b.d.0.1.0.0.2.ip6.arpa",
-            "athome.arpa",
-        ] {
-            assert!(!is_private_name(public), "{public}");
-        }
-    }
 }

@@ -59,6 +59,11 @@ impl Failure {
         Self::new(1045, b"28000", format!("access denied for user '{user}'@'{host}': {why}"))
     }
 
+    /// The connection's local user has no access.
+    pub(super) fn local_user(why: String) -> Self {
+        Self::new(1130, GENERAL, why)
+    }
+
     /// Omits the name of an unknown default schema, because `mysql -p secret` sends the password as that name.
     pub(super) fn without_schema_name(self) -> Self {
         let message = "unknown schema in the connection's settings; use unum or none (monitored databases are not \

@@ -36,6 +36,7 @@ use crate::service::cluster::init::InitialMember;
 
 /// Serves MySQL clients until `stop`, then drains requests in progress.
 pub(crate) async fn serve(listener: Listener, services: Services, stop: CancellationToken) {
+    let local_users = listener.local_users();
     let connections = listener.connections(connection_limits::of_mysql(), MemberAddresses::default());
     let mut served = JoinSet::new();
     loop {
@@ -49,7 +50,10 @@ pub(crate) async fn serve(listener: Listener, services: Services, stop: Cancella
             Accepted::Taken(connection) => {
                 let (services, stop) = (services.clone(), stop.clone());
                 served.spawn(async move {
-                    if let Err(broken) = one(connection, &services, &stop).await {
+                    let Some(admitted) = stop.run_until_cancelled(local_users.admit(&connection)).await else { return };
+                    if let Err(why) = admitted {
+                        reject(connection, &Failure::local_user(why)).await;
+                    } else if let Err(broken) = one(connection, &services, &stop).await {
                         tracing::debug!(%broken, "MySQL connection closed");
                     }
                 });
@@ -75,13 +79,18 @@ pub(crate) async fn serve_founder(listener: Listener, founder: InitialMember, st
             () = stop.cancelled() => return,
         };
         if let Accepted::Taken(connection) = came {
-            let mut wire = Wire::new(connection);
-            wire.put(&Failure::waits(founder.waiting_message()).packet());
-            // The send buffer is empty, so this cannot block. A disconnected client needs no error.
-            let _ = wire.flush().await;
-            wire.close().await;
+            reject(connection, &Failure::waits(founder.waiting_message())).await;
         }
     }
+}
+
+/// Sends an error in place of the greeting.
+async fn reject(connection: Connection, failure: &Failure) {
+    let mut wire = Wire::new(connection);
+    wire.put(&failure.packet());
+    // The send buffer is empty, so this cannot block. A disconnected client needs no error.
+    let _ = wire.flush().await;
+    wire.close().await;
 }
 
 async fn one(connection: Connection, services: &Services, stop: &CancellationToken) -> Result<(), ConnectionError> {

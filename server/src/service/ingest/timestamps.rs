@@ -47,22 +47,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn out_of_range_timestamps_become_null_with_a_warning() {
-        // 0001-01-01, 1969-12-31 23:59:59.999999, 1970, 9999-12-31 23:59:59.999999, 10000.
-        let times = [-62_135_596_800_000_000, -1, 0, 253_402_300_799_999_999, 253_402_300_800_000_000];
-        let columns = [("n", DataType::Int64, ""), ("at", DataType::Timestamp, "")];
-        let schema = TableSchema::of("t", &columns).unwrap();
-        let rows = times.map(|at| vec![Value::Int64(at), Value::Timestamp(at)]).to_vec();
-        let table = TableSnapshot::new(schema.into(), rows, times[0]);
+    fn timestamps_are_stored_or_refused_and_collection_times_are_corrected() {
+        // Before 0001-01-01, that day, 1969-07-20 20:17:00, 9999-12-31 23:59:59.999999, 10000.
+        let times = [
+            -62_135_596_800_000_001,
+            -62_135_596_800_000_000,
+            -14_182_980_000_000,
+            253_402_300_799_999_999,
+            253_402_300_800_000_000,
+        ];
+        let table = |(number, at): (usize, i64)| {
+            let schema = TableSchema::of(&format!("t{number}"), &[("at", DataType::Timestamp, "")]).unwrap();
+            TableSnapshot::new(schema.into(), vec![vec![Value::Timestamp(at)]], if number == 1 { at } else { 1 })
+        };
         let node = NodeDescription::new(NodeKey::parse("a", "b").unwrap());
-        let mut push = Push::new(node, 1, 1, vec![table]).unwrap();
+        let mut push = Push::new(node, 1, 1, times.into_iter().enumerate().map(table).collect()).unwrap();
+
         let notes = without_impossible(&mut push);
-        assert!(notes[0].contains("set this node's clock") && notes[1].starts_with("3 values are"), "{notes:?}");
-        let left = push.tables[0].rows.iter().map(|row| row[1].clone());
-        let expected = [Value::Null, Value::Null, Value::Timestamp(0), Value::Timestamp(times[3]), Value::Null];
-        assert_eq!(left.collect::<Vec<_>>(), expected);
+        assert!(notes.len() == 1 && notes[0].contains("set this node's clock"), "{notes:?}");
+        let left = push.tables.iter().map(|table| table.rows[0][0].clone());
+        assert!(left.eq(times[1..4].iter().map(|at| Value::Timestamp(*at))));
+        assert!(push.refused.iter().map(|refusal| &refusal.table).eq(["t0", "t4"]));
         assert_eq!(push.tables[0].collected_at_us, 0);
         assert!(without_impossible(&mut push).is_empty());
+
         let unchanged = UnchangedTable { table: "t".parse().unwrap(), revision: 1, collected_at_us: times[4] };
         let mut push = Push { unchanged: vec![unchanged], tables: Vec::new(), ..push };
         assert_eq!(without_impossible(&mut push).len(), 1);

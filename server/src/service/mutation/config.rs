@@ -15,6 +15,7 @@ use unum_catalog::config::{
 use unum_catalog::rbac::{Privilege, Rights, Scope};
 use unum_catalog::{NodeStatus, Proposal, State};
 use unum_common::clock;
+use unum_proto::model::secrets::MASK;
 use unum_proto::model::{NodeKey, Principal};
 use unum_raft::Group;
 use unum_sql::configure::{ConfigOperation, Configure, NodeSelector, settings_read};
@@ -184,6 +185,7 @@ async fn proposal(
         ConfigOperation::Update { condition, value } => {
             let read = Read::from(settings_read(condition.as_deref())?);
             let assignments = settings_by_key(reader.read_all(Arc::clone(state), read).await?, value)?;
+            check_one_key(&assignments)?;
             let warnings = Vec::from_iter(inheritance_warning(author.group, state, &assignments));
             (set(configure, assignments, state), warnings)
         }
@@ -199,6 +201,12 @@ async fn proposal(
     author.tries.handle.set_audited(&statement);
     let wish = match wish {
         ConfigIntent::Set { assignments, seen, canaries, if_revision, enforce } => {
+            if let Some(masked) = assignments.iter().find(|assignment| assignment.value.plain() == Some(MASK)) {
+                return Err(refused(format!(
+                    "{MASK} stands for a hidden value; give the real value of {}",
+                    masked.key
+                )));
+            }
             let is_staged = canaries.is_some() || configure.options.rollout.is_some();
             let is_by_type = matches!(
                 &configure.what,
@@ -209,6 +217,9 @@ async fn proposal(
                 of_services.extend(idle_services::secrets_for_later_nodes(sealer, &assignments)?);
             }
             check_replicas(author.own, state, &assignments)?;
+            if !configure.options.force {
+                super::evictions::check(state, &assignments)?;
+            }
             warnings.extend(super::shared_settings::check(state, &assignments, is_staged)?);
             let mut assignments = sealer.seal(assignments).map_err(refused)?;
             assignments.extend(of_services);
@@ -323,6 +334,9 @@ fn chosen_assignments(
         if by_key.is_empty() && of_idle.is_empty() {
             return Err(refused(no_key(state, (&nodes, &idle), chosen, key)));
         }
+        if let NodeSelector::Node(name) = chosen {
+            check_one_node(name, key, &by_key)?;
+        }
         let without = nodes.len() - by_key.values().map(Vec::len).sum::<usize>();
         if without > 0 && *chosen != NodeSelector::All {
             warnings.push(format!("{without} of the {} nodes have no key {key} and were skipped", nodes.len()));
@@ -332,6 +346,27 @@ fn chosen_assignments(
         assignments.extend(by_key.into_iter().map(assignment).chain(of_idle));
     }
     Ok((assignments, warnings))
+}
+
+/// Refuses a name that selects several nodes with the key.
+fn check_one_node(name: &str, key: &str, by_key: &BTreeMap<&str, Vec<NodeKey>>) -> Result<(), Error> {
+    let nodes: Vec<_> = by_key.values().flatten().take(LISTED_NAMES_MAX).map(|node| format!("'{node}'")).collect();
+    match nodes.len() {
+        0 | 1 => Ok(()),
+        _ => Err(refused(format!("'{name}' names several nodes that have {key}; use one of {}", nodes.join(", ")))),
+    }
+}
+
+/// Refuses an `UPDATE` that would give one value to different settings, as happens if its condition lacks the key.
+fn check_one_key(assignments: &[Assignment]) -> Result<(), Error> {
+    match assignments.windows(2).find(|pair| !pair[0].key.eq_ignore_ascii_case(&pair[1].key)) {
+        Some([first, second]) => Err(refused(format!(
+            "the condition matches different settings, such as {} and {}; add AND `key` = 'name' to it, or set several \
+             with SET CONFIG type a = 1, b = 1",
+            first.key, second.key
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// The most node types or IDs that an error lists.

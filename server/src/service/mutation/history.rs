@@ -10,7 +10,7 @@ use unum_catalog::history::{self, History, block_of};
 use unum_proto::model::{CONFIG_TABLE, TableName};
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::history_change::Kind as Change;
-use unum_proto::stored::{CreateBaseline, CreateSample, DropBaseline, HistoryChange};
+use unum_proto::stored::{AlterHistory, CreateBaseline, CreateSample, DropBaseline, HistoryChange};
 use unum_sql::statement::history::{HistoryAction, HistoryStatement, SampleBound};
 
 use super::catalog::{self, Start};
@@ -46,6 +46,9 @@ pub(crate) async fn execute(
         Start::Made(state) => (state, Vec::new()),
         Start::New(state) => {
             let change = resolve(service, state.history(), &statement.action)?;
+            if let (Change::Alter(AlterHistory { excluded: Some(tables), .. }), false) = (&change, statement.force) {
+                check_stays_excluded(state.history(), &tables.names)?;
+            }
             let warnings = warnings(&state, &change);
             let _turn = match change {
                 Change::CreateSample(_) => Some(service.turn_to_sample(author.deadline).await),
@@ -110,6 +113,19 @@ fn resolve(service: &HistoryService, history: &History, action: &HistoryAction) 
             Change::CreateBaseline(CreateBaseline { name: name.clone(), first_sample, last_sample })
         }
     })
+}
+
+/// Refuses a list that was probably meant to add to the excluded tables, but would have others sampled again.
+fn check_stays_excluded(history: &History, names: &[String]) -> Result<(), Error> {
+    let mut omitted = history.policy().excluded_tables;
+    omitted.retain(|table| !names.contains(table));
+    if names.is_empty() || omitted.is_empty() {
+        return Ok(());
+    }
+    Err(Error::ChangeRefused(format!(
+        "EXCLUDE replaces the whole list, so cluster_{} would be sampled again; list every table to exclude, or add FORCE",
+        omitted.join(", cluster_")
+    )))
 }
 
 /// Rejects a baseline if all baselines together would pin more than half of the history's size limit. `apply` cannot

@@ -18,6 +18,7 @@ pub(crate) mod config;
 mod config_outcome;
 mod dependent_rules;
 mod event;
+mod evictions;
 mod grant_warnings;
 pub(crate) mod history;
 mod idle_services;

@@ -8,7 +8,7 @@ use unum_catalog::NodeStatus;
 use unum_catalog::config::{Setting, Target, TargetState, config_row};
 use unum_catalog::pushed_rows::rows;
 use unum_common::clock;
-use unum_proto::model::{ConfigOutcome, NodeKey, NodeName, ValueRef};
+use unum_proto::model::{ConfigOutcome, NodeKey, NodeName, ReportDetails, ValueRef};
 use unum_proto::stored::RolloutState;
 
 use super::observation::{Effect, Observation};
@@ -19,7 +19,9 @@ use super::tables::{TABLES, condition};
 const APPLY_GRACE_US: i64 = 120_000_000;
 
 pub(super) fn observe(stage: &Stage<'_>) -> Vec<Observation> {
-    let restarting: BTreeSet<_> = stage.nodes_with(ConfigOutcome::NeedsRestart).collect();
+    let untested = stage.targets().filter(|(setting, target)| has_untested_start(stage, setting, target));
+    let untested = untested.map(|(setting, _)| &setting.node);
+    let restarting: BTreeSet<_> = stage.nodes_with(ConfigOutcome::NeedsRestart).chain(untested).collect();
     let deploying = deploying_types(stage);
     let may_be_deployed = |node: &NodeKey| {
         let has_stopped = stage.state.publishers.get(node).is_some_and(|lease| lease.released);
@@ -48,6 +50,16 @@ pub(super) fn observe(stage: &Stage<'_>) -> Vec<Observation> {
         }
     }
     observations
+}
+
+/// Whether a canary runs with a value with which it may not start, and has not restarted since.
+fn has_untested_start(stage: &Stage<'_>, setting: &Setting, target: &Target) -> bool {
+    let warning = stage.state.target_details(stage.id, setting).and_then(|details| details.warning.as_deref());
+    warning.is_some_and(|warning| warning.contains(ReportDetails::START_UNTESTED))
+        && stage.is_canary(&setting.node)
+        && stage.stage_of(&setting.node).is_some_and(|own| !own.is_forced)
+        && target.state == TargetState::Decided(ConfigOutcome::Applied)
+        && !target.reported_at_us.is_some_and(|at_us| stage.has_started_since(&setting.node, at_us))
 }
 
 /// The types in which processes have also ended before they were changed.
@@ -97,6 +109,9 @@ fn check(stage: &Stage<'_>, setting: &Setting, target: &Target, outage: Effect) 
         _ if state.is_superseded(stage.id, setting, target) => {
             of_target(Effect::Untested, format!("{key} has been changed again"))
         }
+        _ if has_untested_start(stage, setting, target) => check_node(stage, node, outage).or_else(|| {
+            of_target(Effect::Untested, format!("the next start with {key} is untested; restart this node to test it"))
+        }),
         TargetState::Decided(ConfigOutcome::Applied) => check_node(stage, node, outage).or_else(|| {
             is_published().filter(|is_published| !is_published)?;
             of_target(delay, format!("the node does not publish the new value of {key}"))

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use unum_catalog::config::{Setting, Target, TargetState};
-use unum_catalog::pushed_rows::rows;
+use unum_catalog::pushed_rows;
 use unum_catalog::{NodeStatus, State};
-use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey, ValueRef};
+use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey};
 use unum_proto::stored::{Rollout, RolloutStage};
 
 use super::batch::Timeline;
@@ -99,6 +99,16 @@ impl<'a> Stage<'a> {
         own.filter_map(|(_, target)| target.reported_at).max().unwrap_or(0)
     }
 
+    /// Whether a node's process or database has started after `at_us`.
+    pub(super) fn has_started_since(&self, node: &NodeKey, at_us: i64) -> bool {
+        pushed_rows::started_at_us(self.state, node).is_some_and(|started_at_us| started_at_us > at_us)
+    }
+
+    /// Whether a node belongs to the first stage.
+    pub(super) fn is_canary(&self, node: &NodeKey) -> bool {
+        self.indexes.get(node) == Some(&0)
+    }
+
     pub(super) fn bake_us(&self) -> i64 {
         self.rollout.bake_s as i64 * 1_000_000
     }
@@ -141,10 +151,7 @@ impl<'a> Stage<'a> {
         // The bake waits for all nodes of the stage, but those that have the value are judged meanwhile.
         let reported = history.samples_in(start + 1..=latest).find(|sample| sample.revision > last_report);
         let settled = current.first_sample.or(reported.map(|sample| sample.id)).unwrap_or(latest).min(latest);
-        let has_restarted = |node: &NodeKey| {
-            rows(self.state, node, "node_info", ["started_at"])
-                .any(|[started_at]| matches!(started_at, ValueRef::Timestamp(at_us) if at_us > started_at_us))
-        };
+        let has_restarted = |node: &NodeKey| self.has_started_since(node, started_at_us);
         Timeline {
             oldest: history.samples().next().map_or(1, |sample| sample.id),
             reference,

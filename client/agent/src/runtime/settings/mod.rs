@@ -255,7 +255,7 @@ impl Setter {
                         let why = cause.as_deref().unwrap_or(
                             "it is in no file that the database reads at startup; add it to one, or set config_file",
                         );
-                        details.warning = Some(format!("the value will be lost when the database restarts: {why}"));
+                        details.warning = Some(format!("the value {}: {why}", ReportDetails::LOST_AT_RESTART));
                     }
                     lost.insert(request.key.clone(), cause);
                 }

@@ -28,6 +28,9 @@ const GUARDS_MAX: usize = 20;
 /// beyond `STAGES_MAX` are merged.
 const SIZES_MAX: usize = STAGES_MAX - 1;
 
+/// The options that can stand alone, and so take the place of a value that a script left empty.
+const OPTION_WORDS: [&str; 3] = ["WAIT", "ENFORCE", "FORCE"];
+
 /// A parser for configuration statements.
 pub(super) struct ConfigureParser<'a> {
     cursor: Cursor<'a>,
@@ -171,6 +174,11 @@ impl<'a> ConfigureParser<'a> {
             Token::Word(word) if sign.is_empty() && !nested && !word.value.eq_ignore_ascii_case("null") => {
                 let is_bare = word.quote_style.is_none();
                 self.has_default |= is_bare && word.value.eq_ignore_ascii_case("default");
+                if is_bare && OPTION_WORDS.contains(&word.value.as_str()) {
+                    return Err(Error::Invalid(format!(
+                        "the value is missing before {word}; to send that word, quote it"
+                    )));
+                }
                 if is_bare && word.value.starts_with('@') {
                     let why = "a variable cannot be the value of a setting; write the value itself, or bind it to ?";
                     return Err(Error::Invalid(why.into()));
@@ -208,6 +216,15 @@ impl<'a> ConfigureParser<'a> {
         let name = name.to_string().replace('`', "").to_lowercase();
         if !["cluster_config", "unum.cluster_config"].contains(&name.as_str()) {
             return Ok(None);
+        }
+        if !update.table.joins.is_empty()
+            || update.from.is_some()
+            || update.limit.is_some()
+            || !update.order_by.is_empty()
+        {
+            let why = "UPDATE cluster_config supports no JOIN, FROM, ORDER BY or LIMIT; select the nodes with WHERE \
+                       node_id IN (…), or change a few first with CANARY n";
+            return Err(Error::Invalid(why.into()));
         }
         let [assignment] = update.assignments.as_slice() else {
             return Err(Error::Invalid(

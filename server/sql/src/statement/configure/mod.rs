@@ -123,7 +123,7 @@ fn check_options(what: &ConfigOperation, options: &Options) -> Result<(), Error>
         ("CANARY", canary.is_some() && !sets),
         ("ROLLOUT", rollout.is_some() && !sets),
         ("ROLLOUT with CANARY", rollout.is_some() && canary.is_some()),
-        ("FORCE", *force && !matches!(what, ConfigOperation::Resume(_))),
+        ("FORCE", *force && !sets && !matches!(what, ConfigOperation::Resume(_))),
         ("IF REVISION", if_revision.is_some() && !sets),
         ("ENFORCE", *enforce && !sets),
         ("WAIT", wait.is_some() && matches!(what, ConfigOperation::Pause(_) | ConfigOperation::Cancel(_))),
