@@ -14,6 +14,7 @@ mod checker;
 mod cluster;
 mod console_api;
 mod corruption;
+mod defaults;
 mod deltas;
 mod demo;
 mod diagnostics;

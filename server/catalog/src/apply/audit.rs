@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use unum_proto::model::{
-    DataType, Kept, NodeKey, Placement, REPLICA_TYPE, TableName, TableSchema, TableSnapshot, Value,
+    DataType, Kept, NodeKey, REPLICA_TYPE, TableName, TableSchema, TableSnapshot, Value,
 };
 use unum_proto::stored::AuditEntry;
 

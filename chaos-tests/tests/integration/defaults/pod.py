@@ -1,0 +1,21 @@
+"""Behaves like unum-test-pod."""
+
+import os
+import sys
+import time
+
+from unum_client import Node, Setting
+
+endpoints, node_type, node_id, *certs = sys.argv[1:]
+pay, api_key = Setting(True), Setting("", secret=True)
+node = Node(endpoints, node_type, node_id, interval=0.5, certs=certs[0] if certs else None, remove_on_stop=True)
+node.setting("pay", pay).setting("api_key", api_key).start()
+printed = None
+while True:
+    line = f"{node.wait_for_settings(timeout=0).name.lower()} {str(pay.value).lower()} {api_key.value}"
+    if line != printed:
+        print(printed := line, flush=True)
+    if "ONCE" in os.environ:
+        break
+    time.sleep(0.02)
+node.stop()
