@@ -34,7 +34,7 @@ endpoints = os.environ.get("UNUM_HTTP_ENDPOINTS", "127.0.0.1:7401")
 client = Client(endpoints, certs=os.environ.get("UNUM_CERTS"))
 node = Node(endpoints, "web", "web_1", certs=os.environ.get("UNUM_CERTS"), interval=1, workers=True)
 
-node.table("orders", orders.copy, row=Order, types={"price": "DOUBLE"})
+node.table("orders", orders.copy, row=Order)
 
 
 @asynccontextmanager

@@ -11,7 +11,6 @@ from collections.abc import AsyncIterable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import make_dataclass
 from datetime import datetime, timedelta
-from decimal import Decimal
 
 import pytest
 
@@ -79,13 +78,6 @@ def test_dataclasses_named_tuples_and_nan_are_pushed(client):
     rows = [make_dataclass("Job", ["n"])(1), namedtuple("Job", "n")(2), {"n": float("nan")}]
     client.push("app/usage", "records", rows)
     assert [row["n"] for row in client.query("SELECT n FROM cluster_records ORDER BY n")] == [None, 1, 2]
-
-
-def test_decimal_without_a_schema_logs_a_warning(client, caplog):
-    client.push("app/usage", "prices", [{"price": Decimal(9)}], schema="price DOUBLE")
-    assert not caplog.text
-    client.push("app/usage", "text_prices", [{"price": Decimal(9)}])
-    assert "price are sent as text" in caplog.text
 
 
 def test_watch_rejects_a_callback_without_being_iterated(client):

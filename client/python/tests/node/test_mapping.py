@@ -20,7 +20,7 @@ import attrs
 import numpy
 import pandas
 import pytest
-from pydantic import AnyUrl
+from pydantic import AnyUrl, create_model
 from support import PACKAGE, select
 from typing_extensions import TypeAliasType
 
@@ -142,7 +142,6 @@ def test_nested_value_is_the_same_json_everywhere_and_decodes(client, publish, n
         (Decimal("1E+3"), Decimal("19.99")),
         (Decimal("1E-7"), Decimal("2E-7")),
         (Decimal("1E-31"), Decimal("1E+70")),
-        (Decimal("12345678901234567890.1"), Decimal("12345678901234567890.2")),
         (NOON, NOON + timedelta(microseconds=1)),
         (datetime.fromisoformat("2026-01-31 14:00+02:00"), datetime.fromisoformat("2026-01-31 14:00Z")),
         (pandas.Timestamp("2026-01-31 12:00:00.000000999"), pandas.Timestamp("2026-01-31 12:00:00.000001")),
@@ -233,7 +232,9 @@ def test_attrs_instances_are_rows(client, new_node, name):
 @pytest.mark.parametrize(
     ("annotation", "value", "declared", "sql_type", "stored"),
     [
-        (Decimal, Decimal("9.50"), "DOUBLE", "DOUBLE", 9.5),
+        (Decimal, Decimal("19.99"), None, "DOUBLE", 19.99),
+        (Decimal, Decimal("19.99"), "DOUBLE", "DOUBLE", 19.99),
+        (Decimal, Decimal("9.50"), "TEXT", "TEXT", "9.50"),
         (Decimal, Decimal(100), "bigint", "BIGINT", 100),
         (Level, Level.LOW, "BIGINT", "BIGINT", 0),
         (Level, Level.HIGH, "BOOLEAN", "BOOLEAN", True),
@@ -283,6 +284,60 @@ def test_declared_type_unites_the_values_of_dicts(publish, values, declared, sto
     assert Counter(row["v"] for row in result) == Counter(stored)
 
 
+ROW_FORMS = {
+    "dict": lambda _: dict,
+    "dataclass": row_of,
+    "attrs": lambda annotation: attrs.make_class("Row", {"v": attrs.field(type=annotation)}),
+    "pydantic": lambda annotation: create_model("Row", v=(annotation, ...)),
+}
+# A double is 0.015625 wide here.
+LONG_PRICE = Decimal("90071992547409.93")
+
+
+@pytest.fixture(params=["node", "push"])
+def store(request, client, new_node, name):
+    """Stores rows, with the type `declared` for their column `v`. A node's error is raised, like that of a push."""
+
+    def run(rows, declared=None):
+        if request.param == "push":
+            client.push(f"{name}/a", name, rows, schema=declared and f"v {declared}")
+            return
+        with new_node().table(name, lambda: rows, types=declared and {"v": declared}) as node:
+            node.push_now()
+            if errors := node.status().table_errors:
+                raise DataError(errors[name])
+
+    run.argument = "schema=" if request.param == "push" else "types="
+    return run
+
+
+@pytest.mark.parametrize("form", ROW_FORMS)
+def test_decimal_is_a_double_unless_that_would_round_it(client, name, store, form):
+    row = ROW_FORMS[form](Decimal)
+    prices = [Decimal("9.50"), Decimal("19.99"), Decimal("100.00")]
+    store([row(v=price) for price in prices])
+    assert select(client, f"SELECT MIN(v), MAX(v) FROM cluster_{name}") == [(9.5, 100.0)]
+    decoded = client.query(f"SELECT v FROM cluster_{name} ORDER BY v").decode(row_of(Decimal))
+    assert [one.v for one in decoded] == prices
+
+    for inexact in LONG_PRICE, Decimal(1) / 3, Decimal("1E-999"):
+        with pytest.raises(DataError, match=f"row 2, column v: the number would be rounded.*{store.argument}"):
+            store([row(v=prices[0]), row(v=inexact)])
+
+
+@pytest.mark.parametrize(("declared", "stored"), [("DOUBLE", 90071992547409.94), ("TEXT", "90071992547409.93")])
+def test_declared_type_rounds_a_decimal_or_keeps_its_text(client, name, store, declared, stored):
+    store([{"v": LONG_PRICE}], declared)
+    assert select(client, f"SELECT v FROM cluster_{name} WHERE v = ?", LONG_PRICE) == [(stored,)]
+
+
+@pytest.mark.parametrize("value", [LONG_PRICE, 2**53 + 1])
+def test_annotation_does_not_permit_rounding(new_node, name, value):
+    node = new_node().table(name, lambda: [row_of(float)(value)]).start()
+    node.push_now()
+    assert "the number would be rounded" in node.status().table_errors[name]
+
+
 def cycle():
     tree = Tree([])
     tree.children += [tree, tree]
@@ -297,6 +352,9 @@ def cycle():
         ({}, {1: 1, "1": 2}, None, "two keys of a dict have the same text"),
         (1, "1", None, "the value is of type str, but an earlier one of type int"),
         (1, 1j, None, "complex is not supported"),
+        (0.5, 2**53 + 1, None, "the number would be rounded as a DOUBLE"),
+        (0.5, numpy.int64(2**53 + 1), None, "the number would be rounded as a DOUBLE"),
+        (0.5, Decimal("1E+999"), "DOUBLE", "the number is too large for a DOUBLE"),
         (0.5, 10**400, None, "int too large to convert to float"),
         (1, Decimal("1.5"), "BIGINT", "the number is not an integer"),
         (1, 2**63, "BIGINT", "the integer does not fit in BIGINT;"),

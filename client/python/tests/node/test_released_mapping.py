@@ -62,9 +62,10 @@ NODE = [
     (datetime, NAIVE, "DATETIME(6)", NAIVE),
     (timedelta, timedelta(seconds=1.5), "DOUBLE", 1.5),
     (date, date(2026, 1, 31), "TEXT", "2026-01-31"),
-    (Decimal, Decimal("1E+3"), "TEXT", "1000"),
-    (Decimal, Decimal("1E+999"), "TEXT", "1E+999"),
-    (Decimal, Decimal("NaN"), "TEXT", "NaN"),
+    (Decimal, Decimal("1E+3"), "DOUBLE", 1000.0),
+    (Decimal, Decimal("NaN"), "DOUBLE", None),
+    (str, Decimal("1E+3"), "TEXT", "1000"),
+    (str, Decimal("1E+999"), "TEXT", "1E+999"),
     (PurePosixPath, PurePosixPath("/a"), "TEXT", "/a"),
     (Any, ip_address("::1"), "TEXT", "::1"),
     (Literal[1, 2], 1, "BIGINT", 1),
@@ -99,7 +100,7 @@ PARAMETERS = [
 PUSHED = [
     (numpy.True_, "BOOLEAN", True),
     (AWARE, "DATETIME(6)", NAIVE),
-    (Decimal("1E+3"), "TEXT", "1000"),
+    (Decimal("1E+3"), "DOUBLE", 1000.0),
     ((1, 2.0, None, "é"), "TEXT", '[1,2.0,null,"é"]'),
     ([AWARE, Decimal("1E+3"), Color.BLUE, UUID(KEY)], "TEXT", f'["2026-01-31 12:00:00.000004","1000",2,"{KEY}"]'),
     ({"b": 1, Level.HIGH: 2, None: 3, 0.5: 4, State.UP: 5}, "TEXT", '{"0.5":4,"1":2,"b":1,"null":3,"up":5}'),
@@ -146,5 +147,5 @@ def test_decoded_fields_keep_their_values(client):
     row = make_dataclass("Row", zip(names(annotations), annotations, strict=True))
     values = ["CAST('2026-01-31 12:00:00.000004' AS DATETIME(6))", "1e-1", "'HIGH'", "0", "'[1]'", "'[1]'", f"'{KEY}'"]
     columns = ", ".join(f"{value} AS {name}" for value, name in zip(values, names(values), strict=True))
-    expected = row(NAIVE, Decimal.from_float(0.1), Level.HIGH, Level.LOW, "[1]", "[1]", KEY)
+    expected = row(NAIVE, Decimal("0.1"), Level.HIGH, Level.LOW, "[1]", "[1]", KEY)
     assert repr(client.query(f"SELECT {columns}").decode(row)) == repr([expected])

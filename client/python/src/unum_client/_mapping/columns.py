@@ -122,10 +122,15 @@ def _converter(cls: type, column_type: ColumnType) -> Convert | None:
     target = column_type.data_type
     if target == FLOAT64 and kinds.is_numpy(cls, "timedelta64") and column_type.is_declared:
         return kinds.timedelta64_seconds
-    if kind.data_type in (None, target) or (kind.data_type == INT64 and target in (UINT64, FLOAT64)):
+    if kind is kinds.DECIMAL and target == TEXT:
+        return kinds.decimal_text
+    may_round = target == FLOAT64 and column_type.is_declared
+    if kind is kinds.DECIMAL and may_round:
+        return _to_rounded_double
+    if kind.data_type in (None, target) or (kind.data_type == INT64 and target == UINT64):
         return kind.to_column
     if target in _FROM_NUMBER and (to_number := _number_converter(cls)):
-        from_number = _FROM_NUMBER[target]
+        from_number = _to_rounded_double if may_round else _FROM_NUMBER[target]
         return lambda value: from_number(to_number(value))
     # An annotation is not a request to parse or format a value of another type.
     if column_type.is_declared:
@@ -167,15 +172,18 @@ def _to_integer(number: float | Decimal) -> int | None:
     return int(number)
 
 
-def _to_double(number: float | Decimal) -> float | None:
-    return None if math.isnan(number) else float(number)
+def _to_rounded_double(number: float | Decimal) -> float | None:
+    double = float(number)
+    if math.isinf(double) and double != number:
+        raise ValueError("the number is too large for a DOUBLE; declare the column as TEXT with types=")
+    return None if math.isnan(double) else double
 
 
 _FROM_NUMBER: dict[str | None, Convert] = {
     BOOL: _to_boolean,
     INT64: _to_integer,
     UINT64: _to_integer,
-    FLOAT64: _to_double,
+    FLOAT64: kinds.exact_double,
 }
 
 

@@ -23,7 +23,7 @@ from . import models, records
 BOOL, INT64, UINT64, FLOAT64 = "BOOL", "INT64", "UINT64", "FLOAT64"
 TEXT, BYTES, TIMESTAMP = "TEXT", "BYTES", "TIMESTAMP"
 
-# These are stored as text, from which their constructors restore them.
+# Their constructors restore these from their text.
 TEXT_TYPES = (Decimal, UUID, PurePath, IPv4Address, IPv6Address, IPv4Network, IPv6Network)
 # The limit of the HTTP API. It also ends a cycle.
 DEPTH_MAX = 128
@@ -109,7 +109,7 @@ def _is_in_range(value: Decimal) -> bool:
     return abs(value.adjusted()) <= sys.float_info.max_10_exp
 
 
-def _decimal_text(value: Decimal) -> str:
+def decimal_text(value: Decimal) -> str:
     """Avoids an exponent, because a cast to an integer reads 1E+3 as 1, and no parameter would match 1E-7."""
     return f"{value:f}" if _is_in_range(value) else str(value)
 
@@ -119,7 +119,18 @@ def _decimal_json(value: Decimal) -> str | None:
         return None
     if not _is_in_range(value):
         raise ValueError(f"{value!r} is out of range; pass None for a missing value")
-    return _decimal_text(value)
+    return decimal_text(value)
+
+
+def exact_double(number: float | Decimal, argument: str = "types=") -> float | None:
+    """Refuses a number that `decode` could not restore from its double. `argument` declares a column's type."""
+    if math.isnan(number):
+        return None
+    double = float(number)
+    if (Decimal(repr(double)) if isinstance(number, Decimal) else double) != number:
+        remedy = f"declare the column with {argument}, as TEXT to keep its digits or as DOUBLE to round it"
+        raise ValueError(f"the number would be rounded as a DOUBLE; {remedy}")
+    return double
 
 
 def _from_datetime64(value: Any) -> datetime | None:
@@ -160,6 +171,7 @@ def _is_collection(cls: type) -> bool:
 
 
 _COLLECTION = Kind(TEXT, to_text, _unchanged)
+DECIMAL = Kind(FLOAT64, exact_double, _decimal_json)
 
 # The first match counts. The abstract number types admit NumPy's.
 _KINDS: list[tuple[Callable[[type], bool], Kind]] = [
@@ -179,7 +191,7 @@ _KINDS: list[tuple[Callable[[type], bool], Kind]] = [
     (_of(bytes, bytearray, memoryview), Kind(BYTES, to_base64, to_base64)),
     (_of(datetime), Kind(TIMESTAMP, microseconds, lambda moment: str(naive_utc(moment)))),
     (_of(timedelta), Kind(FLOAT64, timedelta.total_seconds, timedelta.total_seconds)),
-    (_of(Decimal), Kind(TEXT, _decimal_text, _decimal_json)),
+    (_of(Decimal), DECIMAL),
     (_of(date, time, *TEXT_TYPES), Kind(TEXT, str, str)),
     (models.is_secret, Kind(TEXT, lambda _: models.MASK, lambda _: models.MASK)),
     (models.is_text, Kind(TEXT, str, str)),

@@ -3,7 +3,6 @@
 import inspect
 import io
 import json
-import logging
 import math
 import re
 from collections.abc import Iterable, Mapping
@@ -16,7 +15,6 @@ from typing import Any
 from ..errors import DataError
 from . import kinds, models, records
 
-_LOG = logging.getLogger("unum_client")
 _ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False)
 _NOT_FINITE = "the number is not finite; pass None instead of NaN or infinity"
 
@@ -77,7 +75,7 @@ def _to_value(value: Any) -> object:
 
 
 def _is_number(value: object) -> bool:
-    return isinstance(value, Decimal) or kinds.kind_of(type(value)).data_type == kinds.FLOAT64
+    return kinds.kind_of(type(value)).data_type == kinds.FLOAT64
 
 
 def _is_nan(value: Any) -> bool:
@@ -106,10 +104,9 @@ def _number_columns(schema: object) -> set[str]:
     return set(_NUMBER_COLUMN.findall(_SQL_STRING.sub(" ", schema).lower()))
 
 
-def _encode_row(number: int, row: object, number_columns: set[str], decimals: set[str]) -> bytes:
-    """Adds the names of the row's `Decimal` values to `decimals`."""
+def _encode_row(number: int, row: object, number_columns: set[str], *, has_schema: bool) -> bytes:
     try:
-        values = dict(row if type(row) is dict else _as_mapping(row))
+        values: dict[str, Any] = dict(row if type(row) is dict else _as_mapping(row))
     except ValueError as error:
         raise DataError(f"cannot send row {number}: {error}") from error
     for name, value in values.items():
@@ -118,9 +115,10 @@ def _encode_row(number: int, row: object, number_columns: set[str], decimals: se
         if isinstance(value, Enum):
             # As with a node's `types=`, a column that is declared as a number gets the member's value.
             value = value.value if str(name).lower() in number_columns else value
-        elif isinstance(value, Decimal):
-            decimals.add(str(name))
         try:
+            # A schema declares every column, and the server converts a decimal's text to its type.
+            if not has_schema and isinstance(value, Decimal) and not isinstance(value, Enum):
+                value = kinds.exact_double(value, "schema=")
             values[name] = _to_value(value)
         except kinds.VALUE_ERRORS as error:
             raise DataError(f"cannot send a value: row {number}, column {name}: {error}") from None
@@ -138,10 +136,6 @@ def encode_rows(rows: Iterable[object], *, schema: object) -> bytes:
     if hasattr(rows, "to_csv"):
         remedy = "pass rows.to_csv(index=False), after reset_index() if the index holds data such as times"
         raise DataError(f"rows is a {type(rows).__name__}; {remedy}")
-    decimals: set[str] = set()
     number_columns = _number_columns(schema)
-    lines = [_encode_row(number, row, number_columns, decimals) for number, row in enumerate(rows, 1)]
-    if decimals and not schema:
-        remedy = "pass float(value), or declare the types with schema="
-        _LOG.warning("Decimal values in %s are sent as text and sort as text; %s", ", ".join(sorted(decimals)), remedy)
+    lines = [_encode_row(number, row, number_columns, has_schema=bool(schema)) for number, row in enumerate(rows, 1)]
     return b"[" + b",\n".join(lines) + b"]"

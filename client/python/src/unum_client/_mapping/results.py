@@ -158,7 +158,7 @@ def _convert(choice: Choice, value: Any, place: _Place) -> object:
     if type(value) is cls:
         return value
     if isinstance(value, int | float | Decimal):
-        return _from_number(cls, value, place)
+        return _from_number(cls, value)
     if isinstance(value, str):
         return _from_text(models.standard_class(cls), value, place)
     return _from_other(models.standard_class(cls), value)
@@ -180,17 +180,18 @@ def _to_member(cls: type[Enum], value: object) -> Enum:
         raise
 
 
-def _from_number(cls: Any, value: float | Decimal, place: _Place) -> object:
+def _from_number(cls: Any, value: float | Decimal) -> object:
     if cls is timedelta:
         return timedelta(seconds=float(value))
-    if cls is Decimal and (place.is_in_json or place.is_in_model):
-        return Decimal(str(value))
     kind = kinds.find_kind(cls)
+    if kind is kinds.DECIMAL:
+        # The shortest digits of a double are those of the `Decimal` that it was stored from.
+        return cls(repr(value) if isinstance(value, float) else value)
     data_type = kind and kind.data_type
     if data_type == kinds.FLOAT64:
         return cls(float(value))
     # SUM returns DECIMAL, and a comparison can return an integer.
-    if (cls is Decimal or data_type in (kinds.INT64, kinds.BOOL)) and cls(value) == value:
+    if data_type in (kinds.INT64, kinds.BOOL) and cls(value) == value:
         return cls(value)
     raise _mismatch(cls, value)
 

@@ -127,7 +127,7 @@ class Node:
 
         Rows are dataclasses, named tuples, dicts, attrs instances or pydantic models. The columns come from `row`, from
         an annotation such as `-> list[Queue]`, or else from the rows. `types` overrides the SQL types of some columns,
-        as in `{"price": "DOUBLE"}`.
+        as in `{"price": "TEXT"}`.
 
         `key` names the columns that identify a row. `counters` names those that only grow, and start at zero with the
         process and with each new key. Without a key, such a table has one row. `partial` says that it does not list
