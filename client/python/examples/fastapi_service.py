@@ -6,12 +6,11 @@ Run `uvicorn fastapi_service:app` in this directory.
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from datetime import datetime
 from decimal import Decimal
 from uuid import UUID
 
 from fastapi import FastAPI
-from pydantic import BaseModel
+from pydantic import AwareDatetime, BaseModel
 
 from unum_client import Client, Node
 
@@ -22,7 +21,7 @@ class Address(BaseModel):
 
 class Order(BaseModel):
     id: UUID
-    placed: datetime
+    placed: AwareDatetime
     price: Decimal
     tags: list[str]
     items: dict[str, int]

@@ -1,10 +1,15 @@
 """Fixtures for the secured replica that `cargo test --workspace --test compat integrations -- --ignored` starts."""
 
 import os
+import time
 
 import pytest
 
 from unum_client import Client
+
+# The host's environment must not change the results: many rows here have naive times.
+os.environ["TZ"] = "UTC"
+time.tzset()
 
 
 @pytest.fixture(scope="session")

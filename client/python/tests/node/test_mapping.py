@@ -6,13 +6,14 @@ import sys
 from collections import Counter, defaultdict, deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, make_dataclass
-from datetime import date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, Flag, IntEnum, IntFlag, StrEnum
 from fractions import Fraction
 from http import HTTPStatus
 from ipaddress import IPv4Network
 from pathlib import PurePosixPath
+from time import tzset
 from typing import Any, Literal, NamedTuple, TypedDict
 from uuid import UUID
 
@@ -336,6 +337,72 @@ def test_annotation_does_not_permit_rounding(new_node, name, value):
     node = new_node().table(name, lambda: [row_of(float)(value)]).start()
     node.push_now()
     assert "the number would be rounded" in node.status().table_errors[name]
+
+
+@pytest.fixture
+def set_zone():
+    with pytest.MonkeyPatch.context() as patch:
+        yield lambda zone: (patch.setenv("TZ", zone), tzset())
+    tzset()
+
+
+TOKYO = "JST-9"
+
+
+# One of the last two is at UTC in any season.
+@pytest.mark.parametrize("zone", [TOKYO, "GMT0BST,M3.5.0/1,M10.5.0", "GMT0BST,M10.5.0,M3.5.0/1"])
+@pytest.mark.parametrize("form", ROW_FORMS)
+def test_naive_time_in_a_row_is_refused_outside_utc(client, name, store, set_zone, zone, form):
+    set_zone(zone)
+    row = ROW_FORMS[form](datetime)
+    with pytest.raises(DataError, match=r"row 1, column v: the time has no zone.*now\(UTC\).*\.astimezone\(\)"):
+        store([row(v=NOON)])
+    store([row(v=datetime.fromisoformat("2026-01-31 21:00+09:00"))])
+    assert select(client, f"SELECT v FROM cluster_{name}") == [(NOON,)]
+
+
+@pytest.mark.parametrize(
+    ("value", "declared"),
+    [
+        (pandas.Timestamp(NOON), None),
+        (numpy.datetime64(NOON), None),
+        (numpy.array([NOON], "datetime64[s]"), None),
+        ([{"at": NOON}], None),
+        ({NOON}, None),
+        ({NOON: 1}, None),
+        (Lease("a", NOON), None),
+        (NOON, "TIMESTAMP"),
+        (NOON, "TEXT"),
+    ],
+    ids=lambda value: type(value).__name__,
+)
+def test_naive_time_is_refused_in_any_part_of_a_row(store, set_zone, value, declared):
+    set_zone(TOKYO)
+    with pytest.raises(DataError, match="row 1, column v: the time has no zone"):
+        store([{"v": value}], declared)
+
+
+def test_declared_timestamp_needs_an_offset_outside_utc_unless_it_is_a_date(client, new_node, name, set_zone):
+    set_zone(TOKYO)
+    values = ["2026-01-31T09:00+09:00", "2026-01-31", date(2026, 1, 31), pandas.NaT, numpy.datetime64("NaT")]
+    node = new_node().table(name, lambda: [{"v": value} for value in values], types={"v": "TIMESTAMP"}).start()
+    node.push_now()
+    assert select(client, f"SELECT v, COUNT(*) FROM cluster_{name} WHERE v IS NOT NULL GROUP BY v") == [
+        (datetime.fromisoformat("2026-01-31 00:00"), 3)
+    ]
+    values.append(NOON.isoformat())
+    node.push_now()
+    assert "row 6, column v: the time has no zone" in node.status().table_errors[name]
+
+
+def test_naive_time_is_utc_as_a_parameter_and_on_a_host_without_an_offset(client, name, store, set_zone):
+    set_zone("GMT0")
+    store([{"v": NOON, "n": 1}])
+    set_zone(TOKYO)
+    assert select(client, f"SELECT n FROM cluster_{name} WHERE v = ?", NOON) == [(1,)]
+    assert select(client, "SELECT ?", [NOON, NOON.replace(tzinfo=UTC)]) == [
+        ('["2026-01-31 12:00:00","2026-01-31 12:00:00"]',)
+    ]
 
 
 def cycle():

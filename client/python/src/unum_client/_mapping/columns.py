@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Sequence
-from datetime import date, datetime, time
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from enum import Enum
 from types import NoneType
@@ -141,7 +141,7 @@ def _converter(cls: type, column_type: ColumnType) -> Convert | None:
         if target == TIMESTAMP and issubclass(cls, str):
             return _parsed_time
         if target == TIMESTAMP and issubclass(cls, date):
-            return lambda day: kinds.microseconds(datetime.combine(day, time()))
+            return _midnight
     raise TypeError(f"cannot store {cls.__name__} as {SQL_NAMES[str(target)]}")
 
 
@@ -188,15 +188,21 @@ _FROM_NUMBER: dict[str | None, Convert] = {
 
 
 def _formatted(value: object) -> object:
-    plain = kinds.to_plain(value)
+    plain = kinds.to_plain(value, is_in_row=True)
     return plain if isinstance(plain, str | None) else kinds.to_text(plain)
+
+
+def _midnight(day: date) -> int:
+    return kinds.microseconds(datetime.combine(day, time(), UTC))
 
 
 def _parsed_time(text: str) -> int:
     try:
-        return kinds.microseconds(datetime.fromisoformat(text))
+        moment = datetime.fromisoformat(text)
     except ValueError:
         raise ValueError("the string is not an ISO 8601 time, such as 2026-01-31T12:00:00Z") from None
+    is_date = len(text) <= len("2026-01-31")
+    return _midnight(moment) if is_date else kinds.microseconds(moment)
 
 
 def _doubles(column: str, values: list[Any]) -> list[Any]:

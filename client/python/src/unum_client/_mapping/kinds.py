@@ -17,7 +17,7 @@ from types import NoneType
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from . import models, records
+from . import models, records, zones
 
 # The protocol's names of the column types.
 BOOL, INT64, UINT64, FLOAT64 = "BOOL", "INT64", "UINT64", "FLOAT64"
@@ -58,6 +58,7 @@ def naive_utc(moment: datetime) -> datetime:
 
 
 def microseconds(moment: datetime) -> int:
+    zones.check_row_time(moment)
     return ((moment if moment.tzinfo else moment.replace(tzinfo=UTC)) - _EPOCH) // timedelta(microseconds=1)
 
 
@@ -66,11 +67,11 @@ def to_base64(value: bytes) -> str:
 
 
 def to_text(value: object) -> str:
-    """The JSON text of a value."""
-    return _ENCODER.encode(to_plain(value))
+    """The JSON text of a row's value, or of a result of `to_plain`."""
+    return _ENCODER.encode(to_plain(value, is_in_row=True))
 
 
-def to_plain(value: Any, depth: int = 0) -> Any:
+def to_plain(value: Any, depth: int = 0, *, is_in_row: bool = False) -> Any:
     """Converts a value to the lists, dicts and scalars of JSON. NaN and the infinities become None."""
     # JSON also takes subclasses of its scalars, such as an IntEnum.
     if value is None or isinstance(value, str | int):
@@ -78,22 +79,26 @@ def to_plain(value: Any, depth: int = 0) -> Any:
     if isinstance(value, float):
         return value if math.isfinite(value) else None
     kind = kind_of(type(value))
+    if is_in_row and kind.data_type == TIMESTAMP and isinstance(value, datetime):
+        zones.check_row_time(value)
     if kind is not _COLLECTION:
-        return to_plain(kind.to_json(value), depth)
+        return to_plain(kind.to_json(value), depth, is_in_row=is_in_row)
     if depth > DEPTH_MAX:
         raise ValueError(f"the value contains itself, or is nested more than {DEPTH_MAX} levels deep")
     if isinstance(value, Mapping):
-        members = {key if type(key) is str else _to_key(key): to_plain(item, depth + 1) for key, item in value.items()}
+        members = {
+            key if type(key) is str else _to_key(key, is_in_row): to_plain(item, depth + 1, is_in_row=is_in_row)
+            for key, item in value.items()
+        }
         if len(members) < len(value):
             raise ValueError("two keys of a dict have the same text; use keys of one type")
         return members
-    if isinstance(value, AbstractSet):
-        return _sorted([to_plain(item, depth + 1) for item in value])
-    return [item if type(item) in JSON_SCALARS else to_plain(item, depth + 1) for item in value]
+    items = [item if type(item) in JSON_SCALARS else to_plain(item, depth + 1, is_in_row=is_in_row) for item in value]
+    return _sorted(items) if isinstance(value, AbstractSet) else items
 
 
-def _to_key(key: object) -> str:
-    plain = to_plain(key)
+def _to_key(key: object, is_in_row: bool) -> str:
+    plain = to_plain(key, is_in_row=is_in_row)
     return plain if isinstance(plain, str) else _ENCODER.encode(plain)
 
 

@@ -13,7 +13,7 @@ from enum import Enum
 from typing import Any
 
 from ..errors import DataError
-from . import kinds, models, records
+from . import kinds, models, records, zones
 
 _ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False)
 _NOT_FINITE = "the number is not finite; pass None instead of NaN or infinity"
@@ -49,13 +49,13 @@ def _to_parameter(value: object) -> object:
         raise TypeError(f"{cls.__name__} is not supported; {remedy}")
     if models.is_secret(cls):
         raise TypeError(f"{cls.__name__} would be sent masked; pass value.get_secret_value()")
-    plain = _to_value(value)
+    plain = _to_value(value, is_in_row=False)
     if _is_nan(value):
         raise ValueError(_NOT_FINITE)
     return kinds.to_text(plain) if isinstance(plain, list | dict) else plain
 
 
-def _to_value(value: Any) -> object:
+def _to_value(value: Any, *, is_in_row: bool) -> object:
     """Like `to_plain`, but for a whole column or parameter, which must equal the value in a node's column.
 
     It refuses what either would silently lose.
@@ -63,12 +63,14 @@ def _to_value(value: Any) -> object:
     if isinstance(value, Enum):
         return kinds.enum_text(value)
     if isinstance(value, datetime) and not kinds.is_missing(type(value)):
+        if is_in_row:
+            zones.check_row_time(value)
         # The base class omits pandas' nanoseconds, as a node does. The server would round them.
         return datetime.isoformat(kinds.naive_utc(value), " ")
     if isinstance(value, bytes | bytearray | memoryview):
         remedy = "pass value.decode() for text, or pass value.hex() and use UNHEX in SQL"
         raise TypeError(f"{type(value).__name__} is not supported; {remedy}")
-    plain = kinds.to_plain(value)
+    plain = kinds.to_plain(value, is_in_row=is_in_row)
     if plain is None and _is_number(value) and not _is_nan(value):
         raise ValueError(_NOT_FINITE)
     return plain
@@ -119,7 +121,7 @@ def _encode_row(number: int, row: object, number_columns: set[str], *, has_schem
             # A schema declares every column, and the server converts a decimal's text to its type.
             if not has_schema and isinstance(value, Decimal) and not isinstance(value, Enum):
                 value = kinds.exact_double(value, "schema=")
-            values[name] = _to_value(value)
+            values[name] = _to_value(value, is_in_row=True)
         except kinds.VALUE_ERRORS as error:
             raise DataError(f"cannot send a value: row {number}, column {name}: {error}") from None
     return encode(values)
