@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from unum_client import Client, errors
+from unum_client import Client, dbapi, errors
 from unum_client._watch import WatchState
 
 
@@ -25,6 +25,7 @@ def proxy(endpoint, certs):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
             server.bodies.append(body)
+            server.headers.append(self.headers)
             with closing(HTTPSConnection(endpoint, context=context)) as replica:
                 replica.request("POST", self.path, body, {**self.headers, "Connection": "close"})
                 response = replica.sock.makefile("rb").read()
@@ -32,6 +33,7 @@ def proxy(endpoint, certs):
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.faults, server.bodies, server.endpoint = [], [], f"127.0.0.1:{server.server_port}"
+        server.headers = []
         threading.Thread(target=server.serve_forever, args=[0.01]).start()
         yield server
         server.shutdown()
@@ -148,3 +150,22 @@ def test_replica_of_another_cluster_is_skipped(proxy):
     proxy.faults += [lambda _: b"", lambda _: other, lambda _: other]
     with pytest.raises(errors.OutcomeUnknownError):
         client.query("DROP ROLE IF EXISTS absent")
+
+
+def test_dbapi_tells_the_replica_while_autocommit_is_off(proxy):
+    connection = dbapi.connect(proxy.endpoint)
+    assert connection.autocommit is False
+    cursor = connection.cursor()
+    proxy.faults.append(lambda _: b"")
+    cursor.executemany("SELECT ?", [[1], [2]])
+    cursor.execute("SELECT 1 AS wait")
+    assert [headers["Unum-Autocommit"] for headers in proxy.headers] == ["0"] * 4
+
+    proxy.headers.clear()
+    connection.client.query("SELECT 1")
+    dbapi.connect(proxy.endpoint, autocommit=True).cursor().execute("SELECT 1")
+    connection.autocommit = True
+    cursor.execute("SELECT 1")
+    assert [headers["Unum-Autocommit"] for headers in proxy.headers] == [None] * 3
+    with pytest.raises(errors.InterfaceError, match="True or False"):
+        connection.autocommit = "off"

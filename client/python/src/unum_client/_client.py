@@ -138,9 +138,14 @@ class Client(AttributeHint):
 
     def query(self, sql: str, parameters: Sequence[object] = ()) -> Result:
         """Runs one statement, binding `parameters` to its `?` placeholders. A change is applied once."""
+        return self._query(sql, parameters, autocommit=True)
+
+    def _query(self, sql: str, parameters: Sequence[object], *, autocommit: bool) -> Result:
         _check_statement(sql, parameters)
         body = self._statement(sql, parameters, consistency=self._consistency)
         headers = {"Idempotency-Key": uuid.uuid4().hex}
+        if not autocommit:
+            headers["Unum-Autocommit"] = "0"
         writes = not _READ.match(sql)
         post = post_and_wait if writes and has_wait(sql) else _post_query
         attempts = self._attempts(writes=writes)

@@ -1,4 +1,4 @@
-"""DB-API 2.0 (PEP 249). Every statement commits by itself."""
+"""DB-API 2.0 (PEP 249). There are no transactions: a statement either commits by itself or is refused."""
 
 import datetime
 import time
@@ -85,8 +85,20 @@ class Connection(_Closable, AttributeHint):
 
     _hint = "run statements with cursor().execute(sql), or use its client attribute to query, push and watch"
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, *, autocommit: bool = False) -> None:
         self.client = client
+        self.autocommit = autocommit
+
+    @property
+    def autocommit(self) -> bool:
+        """While it is false, UPDATE is refused, because `rollback` could not undo it. Other statements commit."""
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, is_on: bool) -> None:
+        if is_on not in (True, False):
+            raise InterfaceError(f"invalid autocommit {is_on!r:.100}; pass True or False")
+        self._autocommit = bool(is_on)
 
     def cursor(self) -> "Cursor":
         self._check_open()
@@ -96,7 +108,7 @@ class Connection(_Closable, AttributeHint):
         self._check_open()
 
     def rollback(self) -> None:
-        """Undoes nothing. Libraries such as pandas call it after an error."""
+        """Has nothing to undo, because no statement leaves an uncommitted change."""
         self._check_open()
 
 
@@ -115,7 +127,8 @@ class Cursor(_Closable, AttributeHint):
     def execute(self, operation: str, parameters: Sequence[object] | None = None) -> Self:
         self._check_open()
         self.description, self.rowcount = None, -1
-        result = self.connection.client.query(operation, () if parameters is None else parameters)
+        values = () if parameters is None else parameters
+        result = self.connection.client._query(operation, values, autocommit=self.connection.autocommit)
         if result.columns:
             self.description = [(name, base_type(of), None, None, None, None, None) for name, of in result.columns]
             self.rowcount = len(result.rows)
@@ -155,8 +168,8 @@ class Cursor(_Closable, AttributeHint):
         self.connection._check_open()
 
 
-def connect(*args: Any, **kwargs: Any) -> Connection:
-    """Accepts the arguments of `Client`. The first statement contacts the cluster."""
+def connect(*args: Any, autocommit: bool = False, **kwargs: Any) -> Connection:
+    """Also accepts the arguments of `Client`. The first statement contacts the cluster."""
     if unknown := sorted(kwargs.keys() & {"host", "port", "database", "dbname"}):
         raise InterfaceError(f'unknown argument {unknown[0]}; use connect("HOST:7401")')
-    return Connection(Client(*args, **kwargs))
+    return Connection(Client(*args, **kwargs), autocommit=autocommit)

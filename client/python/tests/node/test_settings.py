@@ -13,7 +13,7 @@ from unittest.mock import patch
 import pytest
 from support import logged, select, until
 
-from unum_client import DatabaseError, InterfaceError, OperationalError, Setting, SettingsOrigin
+from unum_client import DatabaseError, InterfaceError, OperationalError, Setting, SettingsOrigin, dbapi
 from unum_client._node import applier, desired, stream
 from unum_client._node.lease import Lease
 from unum_client._node.problems import Problems
@@ -78,6 +78,24 @@ def test_callback_follows_a_change_a_rollback_and_a_reset(client, new_node, name
     assert not client.query(f"RESET CONFIG {name} pool.size").warnings
     until(lambda: published(client, name, "pool.size")[0] == "1")
     assert seen == [(2, 2), (3, 3), (2, 2), (1, 1)]
+
+
+def test_dbapi_update_is_refused_unless_autocommit_is_on(client, endpoint, certs, new_node, name):
+    size = Setting(1)
+    new_node().setting("size", size).start(wait=30)
+    update = "UPDATE cluster_config SET value = '2' WHERE node_type = ? AND `key` = 'size'"
+
+    with dbapi.connect(endpoint, certs=certs) as connection:
+        with pytest.raises(DatabaseError, match="(?i)autocommit") as refused:
+            connection.cursor().execute(update, [name])
+        connection.rollback()
+    assert refused.value.diagnostic.code == "read_only"
+    assert not select(client, "SELECT change_id FROM config_change_nodes WHERE node_type = ?", name)
+    assert size.get() == 1
+
+    with dbapi.connect(endpoint, certs=certs, autocommit=True) as connection:
+        connection.cursor().execute(update, [name])
+    until(lambda: size.get() == 2)
 
 
 def at_most_ten(value):
