@@ -158,7 +158,7 @@ def test_dbapi_tells_the_replica_while_autocommit_is_off(proxy):
     cursor = connection.cursor()
     proxy.faults.append(lambda _: b"")
     cursor.executemany("SELECT ?", [[1], [2]])
-    cursor.execute("SELECT 1 AS wait")
+    cursor.execute("DROP ROLE IF EXISTS absent")
     assert [headers["Unum-Autocommit"] for headers in proxy.headers] == ["0"] * 4
 
     proxy.headers.clear()
@@ -169,3 +169,29 @@ def test_dbapi_tells_the_replica_while_autocommit_is_off(proxy):
     assert [headers["Unum-Autocommit"] for headers in proxy.headers] == [None] * 3
     with pytest.raises(errors.InterfaceError, match="True or False"):
         connection.autocommit = "off"
+
+
+def json_reply(status, content_type, document):
+    head = f"HTTP/1.1 {status} Status\r\nContent-Type: {content_type}\r\n\r\n"
+    return lambda _: head.encode() + json.dumps(document).encode()
+
+
+@pytest.mark.parametrize("lost", [0, 1], ids=["first attempt", "after a lost response"])
+@pytest.mark.parametrize("code", ["change_failed", "change_pending"])
+def test_unsuccessful_wait_is_raised_and_not_retried(proxy, code, lost):
+    diagnostic = {"code": code, "level": "error", "message": "change 7 did not succeed"}
+    problem = {"status": 409, "detail": diagnostic["message"], "diagnostic": diagnostic}
+    proxy.faults += [lambda _: b""] * lost + [json_reply(409, "application/problem+json", problem)]
+    with pytest.raises(errors.OperationalError, match="^change 7") as failed:
+        Client([proxy.endpoint] * 2).query("SET CONFIG absent size = 1 WAIT")
+    assert (type(failed.value), failed.value.diagnostic.code) == (errors.OperationalError, code)
+    assert len(proxy.bodies) == lost + 1
+
+
+def test_error_among_the_diagnostics_of_a_result_is_raised(proxy):
+    diagnostic = {"code": "change_failed", "level": "error", "message": "the change did not succeed"}
+    result = {"columns": [], "rows": [], "revision": 1, "replica": 1, "warnings": [diagnostic["message"]]}
+    proxy.faults.append(json_reply(200, "application/json", result | {"diagnostics": [diagnostic]}))
+    with pytest.raises(errors.OperationalError, match="did not succeed") as failed:
+        dbapi.connect(proxy.endpoint).cursor().execute("SET CONFIG absent size = 1 WAIT")
+    assert (failed.value.status, failed.value.diagnostic.code, len(proxy.bodies)) == (409, "change_failed", 1)

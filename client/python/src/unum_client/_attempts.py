@@ -10,6 +10,8 @@ from ._transport import NoResponseError, NotConnectedError, Transport
 INTERACTIVE_PAUSE_MAX_S = 1.0
 # Out of memory, and timeout. The statement may be at fault, so each replica gets one attempt.
 COSTLY_CODES = (1041, 3024)
+# The errors of a WAIT. They report on a committed change, even if an earlier attempt had no response.
+WAIT_CODES = ("change_failed", "change_pending")
 
 
 def is_overload(error: errors.Error) -> bool:
@@ -48,6 +50,8 @@ class Attempts:
 
     def record(self, error: errors.Error) -> float:
         """Returns the pause before the next attempt, or raises the call's error."""
+        if error.diagnostic and error.diagnostic.code in WAIT_CODES:
+            raise error
         replicas = len(self._transport.addresses)
         is_ambiguous = isinstance(error, NoResponseError) or error.status == 504
         self.may_have_written |= self._writes and is_ambiguous

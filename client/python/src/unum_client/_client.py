@@ -22,7 +22,7 @@ from ._literals import check_lists, inline
 from ._long_wait import has_wait, post_and_wait
 from ._mapping.requests import encode, encode_rows, to_parameters
 from ._mapping.results import decode_records
-from ._transport import Transport, read_json
+from ._transport import Transport, error_of, read_json
 from ._usage import AttributeHint
 from ._values import Column, Row, decode_columns, decode_rows, encode_option
 from ._watch import Batch, Watch, WatchState
@@ -155,6 +155,7 @@ class Client(AttributeHint):
             except Error as error:
                 attempts.failed(error)
             else:
+                _raise_reported_error(result)
                 columns = decode_columns(result["columns"])
                 rows = decode_rows(columns, result["rows"])
                 _warn(result["warnings"], may_raise=not writes)
@@ -289,6 +290,13 @@ def _post_query(
 ) -> dict[str, Any]:
     with transport.post(replica, "/v1/query", body, headers, timeout_s) as response:
         return read_json(response)
+
+
+def _raise_reported_error(result: Mapping[str, Any]) -> None:
+    """Replicas of version 0.5.0 report a failed WAIT among the diagnostics of a result."""
+    for diagnostic in result.get("diagnostics", ()):
+        if diagnostic["level"] == "error":
+            raise error_of({"status": 409, "detail": diagnostic["message"], "diagnostic": diagnostic})
 
 
 def _stack_level() -> int:

@@ -31,7 +31,7 @@ class DataError(DatabaseError):
 
 
 class OperationalError(DatabaseError):
-    """The cluster is unavailable, access is denied, or another publisher holds the node's lease."""
+    """The cluster is unavailable, access is denied, another publisher holds the lease, or a WAIT did not succeed."""
 
 
 class OutcomeUnknownError(OperationalError):
