@@ -27,9 +27,11 @@ async def greet(request: Request) -> PlainTextResponse:
 
 @asynccontextmanager
 async def lifespan(app: Starlette) -> AsyncIterator[None]:
-    with node:
-        await asyncio.to_thread(node.wait_for_settings, timeout=3)
+    await asyncio.to_thread(node.start)
+    try:
         yield
+    finally:
+        await asyncio.to_thread(node.stop)
 
 
 app = Starlette(routes=[Route("/", greet)], lifespan=lifespan)

@@ -22,7 +22,7 @@ node.setting("greeting", greeting)
 
 @signals.worker_process_init.connect
 def start_node(**_: object) -> None:
-    node.start().wait_for_settings(timeout=3)
+    node.start()
 
 
 @signals.worker_process_shutdown.connect

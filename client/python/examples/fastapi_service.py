@@ -3,6 +3,7 @@
 Run `uvicorn fastapi_service:app` in this directory.
 """
 
+import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -38,8 +39,11 @@ node.table("orders", orders.copy, row=Order)
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    with node:
+    await asyncio.to_thread(node.start)
+    try:
         yield
+    finally:
+        await asyncio.to_thread(node.stop)
 
 
 app = FastAPI(lifespan=lifespan)

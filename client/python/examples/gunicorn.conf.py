@@ -4,4 +4,4 @@
 def post_worker_init(worker: object) -> None:  # +
     from flask_service import node  # +
 
-    node.start(wait=1)  # +
+    node.start()  # +

@@ -7,9 +7,12 @@ import pytest
 
 from unum_client import Client
 
-# The host's environment must not change the results: many rows here have naive times.
+# The host's environment must not change the results. Many rows here have naive times, and a state directory would give
+# each node a settings file.
 os.environ["TZ"] = "UTC"
 time.tzset()
+os.environ.pop("UNUM_STATE_DIR", None)
+os.environ.pop("STATE_DIRECTORY", None)
 
 
 @pytest.fixture(scope="session")

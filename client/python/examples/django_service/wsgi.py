@@ -12,4 +12,4 @@ from .unum import node
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "django_service.settings")
 
 application = get_wsgi_application()
-node.start().wait_for_settings(timeout=3)
+node.start()

@@ -187,7 +187,8 @@ class Transport:
             raise errors.InterfaceError(
                 "a password requires a user and TLS; pass user and certs, a directory with replicas-authority.pem"
             )
-        self.addresses = [_address(endpoint.strip(), certs is not None) for endpoint in endpoints]
+        self.endpoints = [endpoint.strip() for endpoint in endpoints]
+        self.addresses = [_address(endpoint, certs is not None) for endpoint in self.endpoints]
         self.preferred = 0
         self.revision = 0
         # The factor by which the cluster last asked to lengthen the time between pushes.

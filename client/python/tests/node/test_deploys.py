@@ -171,3 +171,21 @@ def test_newer_value_replaces_one_that_is_pending_on_a_down_node(client, name, s
     client.query(f"SET CONFIG {name} size = 3")
     until(lambda: values(running) == {"size": 3})
     assert [start(node_id).eval("seen") for node_id in "bc"] == [[3], [3]]
+
+
+@pytest.mark.parametrize("start", ["node.start()", "node.__enter__()"])
+def test_deployed_process_never_sees_a_kill_switch_at_its_default(client, name, run_program, start):
+    def deploy(node_id):
+        return run_program(f"""
+enabled = Setting(True)
+node = new_node({node_id!r}, interval=600).setting("pay.enabled", enabled)
+{start}
+first_seen = enabled.get()
+""")
+
+    old = deploy("a")
+    old.eval("node.push_now()")
+    client.query(f"SET CONFIG {name} pay.enabled = false WAIT")
+    old.kill()
+    # The first one must wait for its predecessor's lease.
+    assert [deploy(node_id).eval("first_seen") for node_id in "ab"] == [False, False]

@@ -1,16 +1,19 @@
 """The manual's recipes for uvicorn, Django and Celery, on a real replica."""
 
+import asyncio
 import os
+import runpy
 import shutil
 import signal
 import subprocess
+import threading
 from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 
 import pytest
 from support import FULL, PACKAGE, assert_nobody_is_paged, free_port, python, statuses, until
 
-from unum_client import Setting
+from unum_client import Node, Setting
 
 REQUESTS = 100 if FULL else 20
 WORKERS = 2
@@ -81,6 +84,21 @@ def test_recycled_uvicorn_workers_never_answer_with_the_default(client, name, se
         change_greeting(client, name, WORKERS)
         assert greet(port) == "Hey"
         assert_clean_shutdown(client, name, server)
+
+
+@pytest.mark.parametrize("service", ["asgi_service.py", "fastapi_service.py"])
+def test_async_recipes_start_and_stop_the_node_off_the_event_loop(project, monkeypatch, service):
+    threads = []
+    for method in "start", "stop":
+        monkeypatch.setattr(Node, method, lambda _: threads.append(threading.current_thread()))
+    module = runpy.run_path(str(project / service))
+
+    async def serve():
+        async with module["lifespan"](module["app"]):
+            assert len(threads) == 1
+
+    asyncio.run(serve())
+    assert len(threads) == 2 and threading.current_thread() not in threads
 
 
 def test_django_runserver_has_the_settings_across_a_reload(client, name, serve, project):

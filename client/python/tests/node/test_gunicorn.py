@@ -22,8 +22,8 @@ def gunicorn(name, endpoint, certs, tmp_path, monkeypatch):
     monkeypatch.setenv("UNUM_CERTS", certs)
     arguments = f'{name!r}, "web_1", interval=1, stop_timeout=10'
     service = (EXAMPLES / "flask_service.py").read_text().replace('"web", "web_1"', arguments)
-    # A loaded test machine can take longer than a second.
-    config = (EXAMPLES / "gunicorn.conf.py").read_text().replace("wait=1", "wait=20")
+    # A loaded test machine can take longer than the default wait.
+    config = (EXAMPLES / "gunicorn.conf.py").read_text().replace("start()", "start(wait=20)")
     (tmp_path / "gunicorn.conf.py").write_text(config)
 
     @contextmanager

@@ -111,6 +111,24 @@ node = new_node({node_id!r}, settings_file={path!r}).setting("level", level).set
     assert state(with_file, 30) == state(without_file, 30) == ("CLUSTER", "debug", 1)
 
 
+@pytest.mark.parametrize("outage", ["kill", "freeze"])
+def test_kill_switch_survives_a_restart_during_an_outage(
+    replicas, client, name, run_program, tmp_path, monkeypatch, outage
+):
+    code = """
+enabled = Setting(True)
+node = new_node(interval=600).setting("pay.enabled", enabled).start()
+first_seen = enabled.get(), node.status().settings_origin.name
+"""
+    monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path))
+    old = run_program(code)
+    old.eval("node.push_now(timeout=30)")
+    client.query(f"SET CONFIG {name} pay.enabled = false WAIT")
+    old.stop()
+    getattr(replicas, outage)()
+    assert run_program(code).eval("first_seen") == (False, "FILE")
+
+
 def test_lost_quorum_changes_no_value(replicas, client, new_node, name):
     leader, endpoints = replicas.leader_first()
     seen = []

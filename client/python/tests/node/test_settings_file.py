@@ -4,14 +4,15 @@ import codecs
 import json
 import os
 import socket
+import subprocess
 import threading
 from datetime import timedelta
 
 import pytest
 from support import free_port, logged, until
 
-from unum_client import InterfaceError, Setting, SettingsOrigin
-from unum_client._node import lease, settings_file
+from unum_client import InterfaceError, Node, Setting, SettingsOrigin
+from unum_client._node import lease, publisher, settings_file
 
 
 @pytest.fixture
@@ -22,6 +23,7 @@ def path(tmp_path):
 @pytest.fixture
 def offline_node(new_node, path, monkeypatch):
     monkeypatch.setattr(settings_file, "FILE_DELAY_S", 0.1)
+    monkeypatch.setattr(publisher, "SETTINGS_WAIT_S", 0)
     # The first push fails before the file is due.
     monkeypatch.setattr(lease, "RETRY_FOR_S", 0)
     # A port that is bound but not listening refuses connections.
@@ -201,6 +203,33 @@ def test_workers_share_a_file(client, new_node, name, path):
         assert node.status().settings_file_error is None
         node.stop()
     assert stored(path) == {"size": "6"}
+
+
+@pytest.mark.parametrize(
+    ("own", "systemd", "expected"),
+    [("own", "first", "own"), (None, "first:second", "first"), ("", "first", "first"), ("", "", None)],
+)
+def test_state_directory_gets_a_file_by_default(name, endpoint, certs, tmp_path, monkeypatch, own, systemd, expected):
+    monkeypatch.chdir(tmp_path)
+    for directory in "own", "first", "second":
+        (tmp_path / directory).mkdir()
+    if own is not None:
+        monkeypatch.setenv("UNUM_STATE_DIR", own)
+    monkeypatch.setenv("STATE_DIRECTORY", systemd)
+
+    for endpoints in f"https://{endpoint}, {endpoint}", [endpoint, f"https://{endpoint}"]:
+        node = Node(endpoints, name, "a", certs=certs, stop_timeout=10)
+        node.setting("size", Setting(1)).start(wait=30).stop()
+    digest = subprocess.check_output(["sha256sum"], input=f"{endpoint}\nhttps://{endpoint}", text=True)
+    files = [tmp_path / expected / f"unum-settings-{name}-{digest[:16]}.json"] if expected else []
+    assert list(tmp_path.rglob("*.json")) == files
+
+
+def test_state_directory_is_unused_with_another_file_or_without_settings(new_node, path, tmp_path, monkeypatch):
+    monkeypatch.setenv("UNUM_STATE_DIR", str(tmp_path))
+    new_node().start(wait=30).stop()
+    new_node(settings_file=path).setting("size", Setting(1)).start(wait=30).stop()
+    assert list(tmp_path.iterdir()) == [path]
 
 
 @pytest.mark.parametrize("invalid", ["", True])

@@ -88,6 +88,34 @@ def test_start_registers_then_applies_and_then_pushes(replica, node):
     assert replica.events[:4] == ["register", "read", 2, "publish"]
 
 
+def seconds_in(call):
+    started_at = time.monotonic()
+    call()
+    return time.monotonic() - started_at
+
+
+@pytest.mark.parametrize("reply", [None, {"status": 403, "detail": "denied"}], ids=["hanging", "failing"])
+@pytest.mark.parametrize("options", [{}, {"wait": 2}], ids=str)
+def test_start_waits_two_seconds_for_settings_once(replica, node, reply, options):
+    replica.replies["register"] = reply
+    assert 1.99 <= seconds_in(lambda: node.start(**options)) < 3
+    assert seconds_in(node.start) < 1
+
+
+def test_start_does_not_wait_without_settings_or_with_a_wait_of_zero(replica, node):
+    replica.replies["register"] = None
+    assert seconds_in(lambda: node.start(wait=0)) < 1
+    plain = Node(f"127.0.0.1:{replica.server_port}", "web", "b")
+    assert seconds_in(plain.start) < 1
+    plain.stop()
+
+
+def test_start_does_not_wait_for_the_first_push(replica, node):
+    replica.replies["publish"] = None
+    assert seconds_in(node.start) < 1.5
+    assert applied(replica) == [2]
+
+
 def test_node_refuses_a_cluster_below_level_4_until_it_is_finalized(replica, node, caplog):
     refusal = "the cluster is at feature level 3, and this client needs level 4; run `unum upgrade finalize`"
     replica.replies["publish"]["feature_level"] = 3
@@ -160,7 +188,7 @@ def test_file_is_applied_after_a_second_without_an_answer(replica, node_with_fil
     monkeypatch.setattr(config_requests, "ATTEMPT_TIMEOUT_S", 60)
     replica.replies[call] = None
     started_at = time.monotonic()
-    node_with_file.start()
+    node_with_file.start(wait=0)
     until(lambda: node_with_file.status().settings_origin is SettingsOrigin.FILE)
     assert time.monotonic() - started_at >= 1
     assert applied(replica) == [9]

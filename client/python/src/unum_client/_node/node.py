@@ -25,6 +25,7 @@ from .names import check_name
 from .options import Options
 from .publisher import Publisher
 from .setting import Setting
+from .settings_file import default_path
 from .slots import SLOTS_MAX
 from .status import NodeStatus, SettingsOrigin
 from .tables import Table
@@ -55,7 +56,8 @@ class Node:
     `endpoints`, `certs`, `user` and `password` are those of `Client`. Times are seconds or a `timedelta`.
     With `workers`, each process that starts the node takes the first free ID of `id-0`, `id-1` and so on, and is
     removed when it ends. `settings_file` keeps the cluster's last values for a start at which the cluster does not
-    answer within a second. `ignore_pace` keeps the interval while an overloaded cluster asks for fewer pushes.
+    answer within a second. By default it is in `UNUM_STATE_DIR` or systemd's `STATE_DIRECTORY`, if either is set.
+    `ignore_pace` keeps the interval while an overloaded cluster asks for fewer pushes.
     """
 
     def __init__(
@@ -94,6 +96,8 @@ class Node:
         # Reports invalid endpoints and certificates where they were passed. A worker can boot while its certificates
         # are being replaced, and an exception would then stop gunicorn.
         self._idle_transport = self._connect(defers_certs=workers)
+        if settings_file is None:
+            settings_file = default_path(node_type, self._idle_transport.endpoints)
         self._options = Options(
             node_type=node_type,
             id=id,
@@ -161,16 +165,22 @@ class Node:
         setting._attach(key)
         return self
 
-    def start(self, *, wait: float | timedelta = 0) -> Self:
+    def start(self, *, wait: float | timedelta | None = None) -> Self:
         """Starts publishing, unless this process already does. It needs no reachable cluster.
 
-        `wait` is the longest time to wait for the first push and the current settings. A failure ends the wait, once
-        any settings file is applied. While another process holds the lease, it waits only for the settings.
+        A node with settings waits for their current values for up to 2 seconds, so call it through a thread in async
+        code. `wait=0` returns at once.
+
+        Another `wait` is the longest time to wait for the settings and also for the first push. A failure ends it after
+        those 2 seconds. While another process holds the lease, it waits only for the settings.
         """
-        wait_s = _seconds("wait", wait, 0, WAIT_MAX_S)
+        wait_s = None if wait is None else _seconds("wait", wait, 0, WAIT_MAX_S)
         with _start_lock:
             publisher = self._publisher = self._running() or self._start()
-        publisher.wait_until_ready(wait_s)
+        if wait_s is None:
+            publisher.wait_for_first_settings()
+        else:
+            publisher.wait_until_ready(wait_s)
         return self
 
     def _start(self) -> Publisher:

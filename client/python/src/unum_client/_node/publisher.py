@@ -1,6 +1,7 @@
 """The threads of a started node. The program's own threads only signal them, and wait with a timeout."""
 
 import logging
+import math
 import os
 import threading
 import time
@@ -39,6 +40,8 @@ OUTAGE_RELEASE_TIMEOUT_S = 0.25
 CONFIG_PUSH_TIMEOUT_S = 60.0
 # How long the first push waits for the current settings.
 READ_WAIT_S = 2.0
+# How long `start` waits for the settings by default. The settings file is applied after half of it.
+SETTINGS_WAIT_S = 2.0
 
 
 class Publisher:
@@ -52,6 +55,7 @@ class Publisher:
     ) -> None:
         self.pid = os.getpid()
         self.transport = transport
+        self._settings_deadline = time.monotonic() + SETTINGS_WAIT_S
         self._stopped = threading.Event()
         self._release_error: str | None = "no answer within the stop timeout"
         self._counter_tables = [table.name for table in tables if table.has_counters]
@@ -124,14 +128,21 @@ class Publisher:
             self.begin_stop()
             raise
 
+    def wait_for_first_settings(self, timeout_s: float = math.inf) -> None:
+        """Counts from the node's start, so that a repeated `start` does not block again during an outage."""
+        self.wait_for_settings(min(timeout_s, self._settings_deadline - time.monotonic()))
+
     def wait_until_ready(self, timeout_s: float) -> None:
         def is_ready() -> bool:
             if self._lacks_settings():
                 return self._is_ready and not self._awaits_file
             return self._is_ready or self._found_lease_held
 
+        # A failure ends this wait, but not sooner than the default one.
+        deadline = time.monotonic() + timeout_s
+        self.wait_for_first_settings(timeout_s)
         with self._changed:
-            self._changed.wait_for(lambda: is_ready() or self._stopping.is_set(), timeout_s)
+            self._changed.wait_for(lambda: is_ready() or self._stopping.is_set(), deadline - time.monotonic())
 
     def wait_for_settings(self, timeout_s: float) -> SettingsOrigin:
         with self._changed:

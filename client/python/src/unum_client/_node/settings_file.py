@@ -1,11 +1,12 @@
 """The file that keeps the cluster's last values for a start during an outage. The Rust SDK has the same format."""
 
+import hashlib
 import json
 import os
 import stat
 import tempfile
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -17,6 +18,15 @@ FORMAT = 1
 FILE_BYTES_MAX = 16 << 20
 # How long a starting node waits for the cluster before it uses the file.
 FILE_DELAY_S = 1.0
+
+
+def default_path(node_type: str, endpoints: Iterable[str]) -> Path | None:
+    """The file in the environment's state directory. Its name keeps one cluster's values from another's nodes."""
+    directory = os.environ.get("UNUM_STATE_DIR") or os.environ.get("STATE_DIRECTORY", "").partition(":")[0]
+    if not directory:
+        return None
+    digest = hashlib.sha256("\n".join(sorted(endpoints)).encode()).hexdigest()
+    return Path(directory, f"unum-settings-{node_type}-{digest[:16]}.json")
 
 
 class DamagedError(ValueError):
