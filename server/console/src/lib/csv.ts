@@ -1,9 +1,12 @@
-// CSV that a spreadsheet opens without evaluating anything.
+// CSV that cannot make a spreadsheet call a function or a program.
 
 import { isNumeric, type AnyRow, type ResultColumn, type Value } from '../api/query';
 
-/** Spreadsheets skip leading white space and control characters, and some accept the full-width signs. */
-const FORMULA = /^(?:[\s\p{Cc}]*[=+\-@＝＋－＠]|[\t\r\n])/u;
+/**
+ * The rule of the server's `csv` format, which leaves values such as `-v` and `+49 30 1234` alone. Spreadsheets skip
+ * leading white space and control characters, and some accept the full-width signs.
+ */
+const FORMULA = /^[\s\p{Cc}]*(?:[=＝]|[+\-@＋－＠].*[()|!])/su;
 
 /** Text is always quoted, so that a semicolon or tab in it cannot start a cell in any locale. */
 const textField = (text: string) => `"${FORMULA.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`;

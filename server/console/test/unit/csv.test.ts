@@ -21,7 +21,7 @@ test('formulas are escaped in values and names, but numbers are not', () => {
     `"' @SUM(A1)",`,
     `"a;""b""",18446744073709551615`,
     `"",0`,
-    `"'-5",1`,
+    `"-5",1`,
     '',
   ];
   assert.equal(toCsv(columns, rows), expected.join('\r\n'));
@@ -32,6 +32,16 @@ test('any text is one field that does not start a formula', () => {
     const csv = toCsv([{ name: 'a', type: 'TEXT' }], [{ a: text }]);
     const field = /^"a"\r\n"((?:[^"]|"")*)"\r\n$/.exec(csv)?.[1]?.replaceAll('""', '"');
     assert.ok(field === text || field === `'${text}`, csv);
-    assert.doesNotMatch(field.trimStart(), /^[=+\-@]/);
+    assert.doesNotMatch(field.trimStart(), /^(=|[+\-@].*[()|!])/s);
+  }
+});
+
+test('a leading sign is escaped only in text that can call a function or a program', () => {
+  const field = (text: string) => toCsv([{ name: 'a', type: 'TEXT' }], [{ a: text }]).slice(6, -3);
+  for (const text of ['-v', '+49 30 1234', '@ann', '-1', '-', '\tindented', 'f(x)', 'a=b']) {
+    assert.equal(field(text), text);
+  }
+  for (const text of ['=', '=A1', '+SUM(A1)', '-1+cmd|x', '@Sheet!A1', '-a\n(b', '+1)', '\t=1', '＝1']) {
+    assert.equal(field(text), `'${text}`);
   }
 });
