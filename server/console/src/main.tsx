@@ -2,6 +2,7 @@
 
 import { render } from 'preact';
 import { App } from './shell/App';
+import { watchSession } from './state/session';
 import './styles/theme.css';
 import './styles/controls.css';
 import './styles/shell.css';
@@ -10,4 +11,5 @@ import './styles/pages.css';
 import './styles/incident.css';
 import './styles/narrow.css';
 
+watchSession();
 render(<App />, document.body);

@@ -5,6 +5,7 @@
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useState } from 'preact/hooks';
 import { query, type Answer } from '../api/query';
+import { randomId } from '../lib/random';
 import { useRestriction, type Privilege } from '../state/privileges';
 import { useAction } from '../state/useAction';
 import { refreshAll } from '../state/useQuery';
@@ -25,9 +26,6 @@ export interface Confirmation {
 
 export const ConfirmContext = createContext<(confirmation: Confirmation) => void>(() => undefined);
 
-/** `crypto.randomUUID` is unavailable on plain HTTP. */
-const randomKey = () => crypto.getRandomValues(new Uint32Array(4)).join('-');
-
 interface DialogProps {
   confirmation: Confirmation;
   onClose: () => void;
@@ -36,7 +34,7 @@ interface DialogProps {
 
 export function ConfirmDialog({ confirmation, onClose, onDone }: DialogProps) {
   const { title, body, statement, verb, isDestructive } = confirmation;
-  const [idempotencyKey] = useState(randomKey);
+  const [idempotencyKey] = useState(randomId);
   const { start, isRunning, error } = useAction();
   const run = () =>
     start(async () => {

@@ -1,9 +1,10 @@
 // Chooses between the login form and the console.
 
 import { useEffect, useState } from 'preact/hooks';
-import { ApiError, httpEvents } from '../api/http';
+import { ApiError } from '../api/http';
 import { readSession, type Session } from '../api/session';
 import { Loading, Notice } from '../components/messages';
+import { enterSession, hasExpired } from '../state/session';
 import { ThemeContext, useTheme } from '../state/theme';
 import { Login } from './Login';
 import { Shell } from './Shell';
@@ -12,17 +13,19 @@ export function App() {
   const [theme, toggleTheme] = useTheme();
   const [session, setSession] = useState<Session>();
   const [error, setError] = useState<ApiError>();
-  const [hasExpired, setExpired] = useState(false);
 
   useEffect(() => {
-    readSession().then(setSession, (thrown: unknown) => setError(ApiError.from(thrown)));
-    const expire = () => {
-      setExpired(true);
-      setSession((old) => old && { ...old, authentication: true, user: null });
-    };
-    httpEvents.addEventListener('unauthorized', expire);
-    return () => httpEvents.removeEventListener('unauthorized', expire);
+    readSession()
+      .then((read) => {
+        enterSession(read);
+        setSession(read);
+      })
+      .catch((thrown: unknown) => setError(ApiError.from(thrown)));
   }, []);
+  const onLogin = (opened: Session) => {
+    enterSession(opened, { isNewLogin: true });
+    setSession(opened);
+  };
 
   if (!session) {
     return (
@@ -40,7 +43,7 @@ export function App() {
       </main>
     );
   }
-  if (session.authentication && session.user === null) return <Login hasExpired={hasExpired} onLogin={setSession} />;
+  if (session.authentication && session.user === null) return <Login hasExpired={hasExpired()} onLogin={onLogin} />;
   return (
     <ThemeContext.Provider value={theme}>
       <Shell session={session} onToggleTheme={toggleTheme} />

@@ -27,7 +27,7 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
   const route = useRoute();
   const toggleUtc = useZoneSwitch();
   const [notes, reportWarnings] = useNotes();
-  const connection = useHeartbeat();
+  const connection = useHeartbeat(session);
   const time = useTimeWindow(parseSelection(route.params));
   const hasPrivilege = useGrants(session);
   const catalog = useCatalog(hasPrivilege);

@@ -5,6 +5,7 @@ import { logOut, type Session } from '../api/session';
 import { Icon } from '../components/Icon';
 import { Notice } from '../components/messages';
 import { href } from '../state/route';
+import { endSession } from '../state/session';
 import { useAction } from '../state/useAction';
 import { PAGES, type Page } from './pages';
 import { ShortcutsDialog } from './shortcuts';
@@ -20,8 +21,7 @@ export function Sidebar({ session, current, onToggleTheme }: Props) {
   const logout = useAction();
   const leave = async () => {
     await logOut();
-    // Reloading discards everything that the user has read or typed.
-    location.replace(location.pathname);
+    endSession('logout');
   };
   return (
     <aside class="sidebar">

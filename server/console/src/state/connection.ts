@@ -1,10 +1,13 @@
-// Detects that the serving replica is unreachable or has lost quorum, or that the cluster is overloaded.
+// Detects that the serving replica is unreachable or has lost quorum, that the cluster is overloaded, or that
+// another user has logged in.
 
 import { createContext } from 'preact';
 import { useContext, useEffect } from 'preact/hooks';
 import type { ApiError } from '../api/http';
+import type { Session } from '../api/session';
 import { parseTime } from '../lib/format';
 import { sql } from '../sql/template';
+import { endSession } from './session';
 import { refreshAll, useQuery } from './useQuery';
 
 /** Both the timeout of a heartbeat and the pause before the next one. */
@@ -20,16 +23,20 @@ export interface Connection {
   nowMs: () => number;
 }
 
-const HEARTBEAT = sql`SELECT NOW(6) AS now, factor FROM information_schema.pace`;
+const HEARTBEAT = sql`SELECT NOW(6) AS now, CURRENT_USER() AS user, factor FROM information_schema.pace`;
 
-export function useHeartbeat(): Connection {
-  const { answer, receivedAtMs, error } = useQuery<{ now: string; factor: number }>(HEARTBEAT, {
+export function useHeartbeat(session: Session): Connection {
+  const { answer, receivedAtMs, error } = useQuery<{ now: string; user: string; factor: number }>(HEARTBEAT, {
     timeoutMs: HEARTBEAT_MS,
     pollMsMax: HEARTBEAT_MS,
   });
   const isLost = error !== undefined;
   useEffect(() => (isLost ? refreshAll : undefined), [isLost]);
-  const { now, factor = 1 } = answer?.rows[0] ?? {};
+  const { now, user, factor = 1 } = answer?.rows[0] ?? {};
+  const isReplaced = session.authentication && user !== undefined && user !== session.user;
+  useEffect(() => {
+    if (isReplaced) endSession('expiry');
+  }, [isReplaced]);
   const offsetMs = now && receivedAtMs ? parseTime(now) - receivedAtMs : 0;
   return { error, lastContactMs: receivedAtMs, pace: factor, nowMs: () => Date.now() + offsetMs };
 }

@@ -46,6 +46,11 @@ export function setParams(params: Params): void {
   location.hash = withParams(params);
 }
 
+/** Changes the URL without adding to the browser's history or rendering again. */
+export function replaceParams(params: Params): void {
+  history.replaceState(history.state, '', withParams(params));
+}
+
 /** State that is kept in the URL without adding to the browser's history, such as a filter or a sort order. */
 export function useParam(name: string): [string, (value: string) => void] {
   const [value, setValue] = useState(() => parse(location.hash).params.get(name) ?? '');
@@ -57,7 +62,7 @@ export function useParam(name: string): [string, (value: string) => void] {
   }, [name]);
   const change = (next: string) => {
     setValue(next);
-    history.replaceState(null, '', withParams({ [name]: next }));
+    replaceParams({ [name]: next });
   };
   return [value, change];
 }

@@ -276,3 +276,80 @@ test('a user sees only the granted table', async () => {
   await sees(limited.panel('Rows'), 'Not permitted', 'GRANT SELECT ON cluster_queues');
   limited.checkErrors(/status of 403/);
 });
+
+const SECRET = 'hunter2hunter2';
+const CREATE_USER = `CREATE USER IF NOT EXISTS eve IDENTIFIED BY '${SECRET}'`;
+
+/** Leaves a password in the editor and its result, and a filter in the browser's history. */
+async function leaveTraces(own: Tab): Promise<void> {
+  await own.go('rules?filter=private');
+  await own.go('sql');
+  await own.run(CREATE_USER);
+  await own.confirm('Run statement');
+}
+
+/** Logs in as bob, and visits the SQL page and every entry of the tab's history. */
+async function assertNoTraces(own: Tab): Promise<void> {
+  const address = () => own.page.evaluate(() => location.href);
+  await button(own.page, 'Log in').waitFor();
+  assert.equal(await address(), `${url}/`);
+  assert.deepEqual(await own.page.evaluate(() => [localStorage.length, sessionStorage.length]), [0, 0]);
+  await own.submitLogin('bob', password);
+  await own.page.getByRole('link', { name: 'SQL', exact: true }).click();
+  await own.editor.press('Control+z');
+  assert.doesNotMatch(await own.editor.innerText(), /hunter2/);
+
+  await own.page.goBack();
+  while ((await address()) !== 'about:blank') {
+    await button(own.page, 'Log out bob').waitFor();
+    assert.equal(await address(), `${url}/`);
+    await own.page.goBack();
+  }
+  own.checkErrors(/status of 40[13]/);
+  await own.page.context().close();
+}
+
+const ENDINGS: Record<string, (own: Tab) => Promise<unknown>> = {
+  logout: (own) => button(own.page, 'Log out ann').click(),
+  async expiry(own) {
+    await own.page.context().clearCookies();
+    await sees(own.main, 'Your session has ended');
+  },
+  async 'expiry while another site is open'(own) {
+    await own.page.goto('about:blank');
+    await own.page.context().clearCookies();
+    await own.page.goBack();
+  },
+  async 'logout in another tab'(own) {
+    const other = await own.page.context().newPage();
+    await other.goto(url);
+    // Like a hidden tab, this one learns nothing from its queries.
+    await own.page.route('**/v1/query', (route) => route.fulfill({ status: 403 }));
+    await button(other, 'Log out ann').click();
+    await button(own.page, 'Log in').waitFor();
+    await own.page.unrouteAll({ behavior: 'wait' });
+    await other.close();
+  },
+};
+
+for (const [ending, end] of Object.entries(ENDINGS)) {
+  test(`nothing of a session outlives its ${ending}`, async () => {
+    const own = await logIn('ann');
+    await leaveTraces(own);
+    await end(own);
+    await assertNoTraces(own);
+  });
+}
+
+test("another user's login ends the session that a tab shows", async () => {
+  const own = await logIn('ann');
+  await leaveTraces(own);
+  // A login on another port of the host replaces the cookie, and shares no storage.
+  await own.post('session', { user: 'bob', password });
+  await button(own.page, 'Log out bob').waitFor();
+  await own.page.goBack();
+  assert.doesNotMatch(await own.page.evaluate(() => location.href), /private/);
+  await own.go('sql');
+  assert.doesNotMatch(await own.editor.innerText(), /hunter2/);
+  await own.page.context().close();
+});
