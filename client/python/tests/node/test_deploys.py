@@ -143,14 +143,34 @@ def test_missing_secret_shows_in_the_status_and_as_drift(client, name, start, ce
     new = start("b", secret, certs=directory)
     assert values(new) == {"signing": ""}
     until(lambda: drift(client, name) == [("b", "signing")])
+    assert new.eval("node.wait_for_settings(30).name, node.status().settings_origin.name") == ("INCOMPLETE",) * 2
     assert "not encrypted for this node" in new.eval("node.status().setting_errors")["signing"]
 
     until(set_secret)
     assert values(new) == {"signing": "hunter2"}
-    assert new.eval("node.status().setting_errors") == {}
+    assert new.eval("node.status().setting_errors, node.wait_for_settings(0).name") == ({}, "CLUSTER")
     assert drift(client, name) == []
     without_lease = start("a", secret, certs=directory)
     assert values(without_lease) == {"signing": "hunter2"}
+
+
+def test_secret_that_was_encrypted_for_another_key_is_incomplete(client, name, start, certs, tmp_path):
+    def set_secret():
+        with suppress(DatabaseError):
+            return client.query(f"SET CONFIG {name} signing = 'hunter2' WAIT")
+
+    settings = "{'signing': Setting('', secret=True), 'other': Setting(0)}"
+    directory = shutil.copytree(certs, tmp_path / "certs")
+    old = start("a", settings, certs=str(directory))
+    until(set_secret)
+    old.stop()
+    (directory / "secrets.key").unlink()
+
+    new = start("a", settings, certs=str(directory))
+    assert new.eval("node.wait_for_settings(30).name") == "INCOMPLETE"
+    # The node has followed the message without the rejected secret once it reports a later change.
+    client.query(f"SET CONFIG {name} other = 1 WAIT")
+    assert (values(new), new.eval("node.wait_for_settings(0).name")) == ({"signing": "", "other": 1}, "INCOMPLETE")
 
 
 def test_service_without_nodes_can_be_changed_and_listed(client, name, start):

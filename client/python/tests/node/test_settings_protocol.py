@@ -156,6 +156,40 @@ def test_first_complete_message_gives_the_values_after_a_failed_read(replica, no
     assert not logged(caplog, "web")
 
 
+def deliver(replica, one):
+    """Returns when the node has reported on the message."""
+    reports = replica.events.count("report")
+    replica.messages.put(one)
+    until(lambda: replica.events.count("report") > reports)
+
+
+@pytest.mark.parametrize("source", ["read", "stream"])
+def test_unreadable_secret_is_incomplete_until_a_newer_value(replica, node, source):
+    if source == "read":
+        replica.replies["read"] = message(2, missing=["size"])
+    else:
+        replica.replies["read"] = {"status": 503, "detail": "no quorum"}
+        replica.messages.put(message(values=[{"change": 3, "key": "size", "error": "no key", "attempts": 0}]))
+    node.start(wait=0)
+    assert seconds_in(lambda: node.wait_for_settings(30)) < 20
+    assert node.wait_for_settings(0) is SettingsOrigin.INCOMPLETE
+    if source == "stream":
+        until(lambda: "report" in replica.events)
+
+    # The node's own older value only stands in for the secret.
+    deliver(replica, message(2))
+    assert (node.status().settings_origin, list(node.status().setting_errors)) == (SettingsOrigin.INCOMPLETE, ["size"])
+    deliver(replica, message(4))
+    assert (node.status().settings_origin, node.status().setting_errors) == (SettingsOrigin.CLUSTER, {})
+
+
+def test_incomplete_answer_still_replaces_the_file(replica, node_with_file, tmp_path):
+    replica.replies["read"] = message(2, missing=["signing"])
+    node_with_file.setting("signing", Setting("", secret=True)).start()
+    until(lambda: json.loads((tmp_path / "settings.json").read_text())["values"] == {"size": "2"})
+    assert (node_with_file.wait_for_settings(0), applied(replica)) == (SettingsOrigin.INCOMPLETE, [2])
+
+
 def test_failed_read_does_not_delay_the_push(replica, node, monkeypatch):
     monkeypatch.setattr(publisher, "READ_WAIT_S", 60)
     replica.replies["read"] = {"status": 503, "detail": "no quorum"}

@@ -33,11 +33,12 @@ def config_table(settings: Mapping[str, Setting[Any]]) -> Table:
 
 
 class Desired:
-    """Any thread may read `origin` and call `errors`. The caller serializes the methods that apply values."""
+    """Any thread may read `origin` and `is_answered`, and call `errors`. The caller serializes the methods that apply values."""
 
     def __init__(self, settings: Mapping[str, Setting[Any]], problems: Problems) -> None:
         self.keys = list(settings)
-        self.origin = SettingsOrigin.DEFAULTS
+        # Whether the cluster has given all the values that it can.
+        self.is_answered = False
         self.unsent: dict[str, Report] = {}
         self._problems = problems
         self._applier = Applier(settings)
@@ -47,6 +48,17 @@ class Desired:
         self._reset: set[str] = set()
         self._last_read: dict[str, Entry] | None = None
         self._errors: dict[str, str] = {}
+        self._has_file = False
+        # The keys of the secrets that this node cannot read.
+        self._unreadable: set[str] = set()
+        # For each secret that the last read lacked, the change of the older value that stands in for it, or 0.
+        self._stand_ins: dict[str, int] = {}
+
+    @property
+    def origin(self) -> SettingsOrigin:
+        if self.is_answered:
+            return SettingsOrigin.INCOMPLETE if self._unreadable else SettingsOrigin.CLUSTER
+        return SettingsOrigin.FILE if self._has_file else SettingsOrigin.DEFAULTS
 
     def forget(self) -> None:
         """Starts again under a new lease. The node may have been removed, and change IDs may be another cluster's."""
@@ -66,26 +78,28 @@ class Desired:
 
     def apply_file(self, texts: Mapping[str, str]) -> None:
         """Never replaces a value from the cluster, which can answer while the file is read."""
-        if self.origin is SettingsOrigin.CLUSTER:
+        if self.is_answered:
             return
         unanswered = {key: text for key, text in texts.items() if key not in self._last}
         for key, outcome in self._applier.apply(unanswered).items():
             self._set_error(key, outcome.error)
-        self.origin = SettingsOrigin.FILE
+        self._has_file = True
 
     def apply_read(self, reply: Mapping[str, Any]) -> None:
         """Reports nothing, because the lease may be another process's."""
         entries = dict.fromkeys(self.keys, _DEFAULT)
         entries |= {entry["key"]: entry for entry in reply["values"]}
+        self._stand_ins = {key: entries[key]["change"] for key in reply["missing"]}
         entries |= {key: {"error": MISSING_SECRET} for key in reply["missing"]}
         if entries == self._last_read:
             return
         outcomes = self._apply(entries)
         for key, outcome in outcomes.items():
             self._set_error(key, outcome.error)
+        self._unreadable = {key for key in self.keys if "error" in entries[key]}
         has_failed = any(outcome.kind == FAILED for outcome in outcomes.values())
         self._last_read = None if has_failed else entries
-        self.origin = SettingsOrigin.CLUSTER
+        self.is_answered = True
 
     def follow(self, message: Mapping[str, Any]) -> None:
         """Repeating a message only retries the values that failed."""
@@ -102,13 +116,19 @@ class Desired:
             if self._begin_attempt(entry, is_pending=key in pending):
                 entries[key] = entry
         for key, outcome in self._apply(entries).items():
-            if outcome.kind != APPLIED or not self._is_fallback(key, entries[key]):
+            is_fallback = self._is_fallback(key, entries[key])
+            if outcome.kind != APPLIED or not is_fallback:
                 self._set_error(key, outcome.error)
+            if "error" in entries[key] and key in self.keys:
+                self._unreadable.add(key)
+            elif not is_fallback:
+                self._unreadable.discard(key)
+                self._stand_ins.pop(key, None)
             if key in listed:
                 self._add_report(listed[key], outcome)
         if message["complete"]:
             self._last = {key: last for key, last in self._last.items() if key in listed}
-            self.origin = SettingsOrigin.CLUSTER
+            self.is_answered = True
 
     def _begin_attempt(self, entry: Entry, *, is_pending: bool) -> bool:
         """Returns whether the entry must be applied now, and counts a retry."""
@@ -132,8 +152,8 @@ class Desired:
 
     def _is_fallback(self, key: str, entry: Entry) -> bool:
         """Whether the entry only stands in for a missing secret or a rejected value, whose error therefore stays."""
-        if self._errors.get(key) == MISSING_SECRET:
-            return entry is _DEFAULT
+        if key in self._stand_ins and entry["change"] <= self._stand_ins[key]:
+            return True
         last = self._last.get(key)
         return last is not None and last["outcome"] == REJECTED and entry["change"] < last["change"]
 

@@ -202,7 +202,8 @@ class Node:
     def wait_for_settings(self, timeout: float | timedelta) -> SettingsOrigin:
         """Waits until the cluster's values are applied, or else for `timeout`, and returns the values' origin.
 
-        It needs no lease, and keeps waiting during an outage. `status` lists the values that were rejected.
+        It needs no lease, and keeps waiting during an outage. `status` lists the values that were rejected. The origin
+        is `INCOMPLETE` if the cluster has a secret that this node cannot read.
         """
         timeout_s = _seconds("timeout", timeout, 0, WAIT_MAX_S)
         return self._require_running().wait_for_settings(timeout_s)

@@ -150,7 +150,7 @@ class Publisher:
         return self._desired.origin
 
     def _lacks_settings(self) -> bool:
-        return self._stream is not None and self._desired.origin is not SettingsOrigin.CLUSTER
+        return self._stream is not None and not self._desired.is_answered
 
     def status(self) -> NodeStatus:
         with self._changed:

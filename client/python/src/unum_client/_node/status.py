@@ -5,9 +5,11 @@ from enum import Enum
 
 
 class SettingsOrigin(Enum):
-    """Where a node's settings have their values from. `CLUSTER` stays during a later outage."""
+    """Where a node's settings have their values from. `CLUSTER` and `INCOMPLETE` stay during a later outage."""
 
     CLUSTER = "cluster"
+    # The cluster's values, except for a secret that this node cannot read. `setting_errors` has its key.
+    INCOMPLETE = "incomplete"
     FILE = "file"
     DEFAULTS = "defaults"
 

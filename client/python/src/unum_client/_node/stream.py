@@ -20,7 +20,6 @@ from .lease import Api, is_outage
 from .options import Options
 from .problems import SETTINGS, Problems, describe
 from .settings_file import SettingsFile
-from .status import SettingsOrigin
 from .tables import to_json
 
 # Three heartbeats.
@@ -177,7 +176,7 @@ class Stream:
             read.ended.set()
 
     def _save(self) -> None:
-        if self._file and self._desired.origin is SettingsOrigin.CLUSTER:
+        if self._file and self._desired.is_answered:
             self._file.save(rejected=frozenset(self._desired.errors()))
 
     def _pause(self, delay_s: float) -> None:
