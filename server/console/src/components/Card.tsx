@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import { href } from '../state/route';
+import { EditorLink } from './EditorLink';
 
 export interface CardProps {
   title: string;
@@ -32,7 +32,7 @@ export function Card({ title, subtitle, tools, statements = [], children }: Card
         [...new Set(statements)].map((statement, index) => (
           <div class="card-sql" key={index}>
             <pre>{statement}</pre>
-            <a href={href('sql', { q: statement })}>Open in editor</a>
+            <EditorLink statement={statement} />
           </div>
         ))}
       {children}

@@ -35,9 +35,11 @@ export interface Sort {
   set: (label: string, direction: number) => void;
 }
 
-/** A table's order, which is kept in the URL. */
-export function useSort(table: string): Sort {
-  const [param, setParam] = useParam(`sort-${table.toLowerCase().replaceAll(' ', '-')}`);
+/** A table's order, which is kept in the URL unless the table is private. */
+export function useSort(table: string, isPrivate = false): Sort {
+  const inUrl = useParam(`sort-${table.toLowerCase().replaceAll(' ', '-')}`);
+  const inMemory = useState('');
+  const [param, setParam] = isPrivate ? inMemory : inUrl;
   const [, label, suffix] = /^(.*)\.(asc|desc)$/s.exec(param) ?? [];
   return {
     label,
@@ -55,6 +57,8 @@ interface Props<Row> {
   pageSize?: number;
   /** The order in which the caller provides the rows. By default, the table sorts them. */
   sortedBy?: Sort;
+  /** Keeps the labels of the columns out of the URL, because they can quote the user's statement. */
+  isPrivate?: boolean;
 }
 
 const collator = new Intl.Collator('en', { numeric: true });
@@ -68,8 +72,8 @@ function sortRows<Row>(rows: Row[], { sortBy, kind }: Column<Row>, direction: nu
   );
 }
 
-export function DataTable<Row>({ label, columns, rows, rowKey, pageSize = 10, sortedBy }: Props<Row>) {
-  const ownSort = useSort(label);
+export function DataTable<Row>({ label, columns, rows, rowKey, pageSize = 10, sortedBy, isPrivate }: Props<Row>) {
+  const ownSort = useSort(label, isPrivate);
   const { label: name, direction: sign, set: setSort } = sortedBy ?? ownSort;
   const sort = { index: columns.findIndex((column) => column.label === name), direction: sign };
   const [wantedPage, setPage] = useState(0);

@@ -1,4 +1,4 @@
-// Decides whether the editor asks for confirmation. The server alone decides what a user may run.
+// Decides what the editor confirms, refuses and shares. The server alone decides what a user may run.
 
 const LINE_COMMENT = String.raw`(?:#[^\r\n]*|--(?:[ \t][^\r\n]*)?)\n`;
 
@@ -12,3 +12,18 @@ const READ = new RegExp(
 
 /** Whether a statement is certain to change nothing. */
 export const isReadOnly = (statement: string) => READ.test(statement);
+
+/** A service can declare any setting secret, so every value of a setting counts. */
+const SETS_SECRET = /\b(?:IDENTIFIED|SET\b.*\bCONFIG|UPDATE\b.*\bSET)\b/is;
+
+/** These two are a coarser form of the rules in proto/src/model/secrets.rs. */
+const SECRET_NAME =
+  /(?:passw(?:or)?d|passphrase|secret|token|credential|conninfo|webhook|(?:api|access|auth|[_.-])key|(?:require|user|ssh)pass|(?:master|primary)auth|(?<![a-z])(?:pass|pwd|auth|dsn))s?(?![a-z])/i;
+const SECRET_VALUE =
+  /:\/\/[^\s/:]*:[^\s/]+@|:\S+@(?:tcp|unix)\b|PRIVATE KEY|\b[Bb]earer \S{8}|hooks\.slack\.com|\b(?:unum_enroll_|gh[pos]_|github_pat_|glpat-|xox[bpa]-|A[KS]IA|AIza|sk-|sk_live_|hvs\.|npm_|pypi-|SG\.|eyJ)[\w.-]{8}/;
+
+/** Whether a statement may contain a password or another secret. This errs on the side of true. */
+export function mayContainSecret(statement: string): boolean {
+  const hasLiteral = /['"]/.test(statement);
+  return SETS_SECRET.test(statement) || SECRET_VALUE.test(statement) || (hasLiteral && SECRET_NAME.test(statement));
+}

@@ -47,8 +47,15 @@ export function setParams(params: Params): void {
 }
 
 /** Changes the URL without adding to the browser's history or rendering again. */
-export function replaceParams(params: Params): void {
+function replaceParams(params: Params): void {
   history.replaceState(history.state, '', withParams(params));
+}
+
+/** Returns a parameter, and removes it from the URL. */
+export function takeParam(name: string): string | null {
+  const value = parse(location.hash).params.get(name);
+  if (value !== null) replaceParams({ [name]: null });
+  return value;
 }
 
 /** State that is kept in the URL without adding to the browser's history, such as a filter or a sort order. */

@@ -353,3 +353,29 @@ test("another user's login ends the session that a tab shows", async () => {
   assert.doesNotMatch(await own.editor.innerText(), /hunter2/);
   await own.page.context().close();
 });
+
+test('a statement stays out of the URL, and one with a secret cannot be shared', async () => {
+  await tab.go('sql');
+  await tab.run(`SELECT '${SECRET}'`);
+  await button(tab.panel('Result'), new RegExp(SECRET)).click();
+  assert.doesNotMatch(page.url(), /hunter2/);
+
+  await tab.write(CREATE_USER);
+  await button(page, 'Share').click();
+  await sees(tab.dialog.getByRole('alert'), 'may contain a secret');
+  assert.equal(await tab.dialog.getByLabel('Link').count(), 0);
+  await tab.confirm('Close');
+
+  await tab.go('configuration?nodes=api&key=greeting');
+  await page.getByLabel('New value').fill(SECRET);
+  await button(tab.panel('Change a setting'), 'Show SQL').click();
+  await page.getByText('Open in editor').click();
+  await sees(tab.editor, `SET CONFIG \`api\` 'greeting' = '${SECRET}'`);
+  assert.equal(page.url(), `${url}/#/sql`);
+  await tab.editor.press('Control+z');
+  await sees(tab.editor, CREATE_USER);
+
+  await tab.go('sql?q=SELECT+42');
+  await sees(tab.editor, 'SELECT 42');
+  assert.equal(page.url(), `${url}/#/sql`);
+});

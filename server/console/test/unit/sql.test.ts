@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isReadOnly } from '../../src/sql/classify';
+import { isReadOnly, mayContainSecret } from '../../src/sql/classify';
 import { nodeCondition } from '../../src/sql/nodes';
 import { identifier, integer, quote, sql } from '../../src/sql/template';
 import { awkwardStrings, seeded } from '../random';
@@ -58,4 +58,26 @@ test('comments neither hide a change nor a query', () => {
     assert.equal(isReadOnly(`${before}KILL 1${after}\nSELECT 1`), false, before + after);
     assert.equal(isReadOnly(`${before}SELECT 1${after}`), true, before);
   }
+});
+
+test('passwords, tokens and the values of settings count as secrets', () => {
+  const secrets = [
+    "create user a identified by 'b'",
+    "SELECT 1; -- ALTER USER a IDENTIFIED BY 'b'",
+    "SET /* a */ CONFIG api innocent = 'b'",
+    "UPDATE `cluster_config` SET value = 'b'",
+    "SELECT * FROM t WHERE db_password = 'b'",
+    "SELECT * FROM cluster_config WHERE `key` = 'jwt.signing_key' AND value = 'b'",
+    "SELECT 'postgres://a:b@host/db'",
+    "SELECT 'sk_live_0123456789abcdef'",
+    "SELECT 'https://hooks.slack.com/services/a/b'",
+  ];
+  const others = [
+    "SELECT value FROM cluster_config WHERE `key` = 'pool_size'",
+    "CREATE VIEW v AS SELECT 'https://host:80/a@b', 'disk-usage-of-the-largest-table'",
+    "SELECT author FROM t WHERE state = 'passed'",
+    'SELECT token FROM t',
+  ];
+  for (const statement of secrets) assert.equal(mayContainSecret(statement), true, statement);
+  for (const statement of others) assert.equal(mayContainSecret(statement), false, statement);
 });

@@ -2,6 +2,7 @@
 
 import { NodeLink, When } from '../../components/cells';
 import { DataTable, textColumn, type Column } from '../../components/DataTable';
+import { EditorLink } from '../../components/EditorLink';
 import { Notice } from '../../components/messages';
 import { Panel } from '../../components/Panel';
 import { TablePanel } from '../../components/TablePanel';
@@ -52,7 +53,7 @@ const EVIDENCE_COLUMNS: Column<Evidence>[] = [
   { label: 'Verdict', cell: (row) => <RolloutState state={row.verdict} /> },
   { label: 'Node', cell: (row) => row.node && <NodeLink name={row.node} /> },
   { label: 'Observation', kind: 'wide', cell: (row) => row.summary },
-  { label: 'Data', cell: (row) => row.query && <a href={href('sql', { q: row.query })}>SQL</a> },
+  { label: 'Data', cell: (row) => row.query && <EditorLink statement={row.query}>SQL</EditorLink> },
 ];
 
 function EvidencePanel({ id }: { id: string }) {

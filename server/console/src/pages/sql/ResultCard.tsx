@@ -51,7 +51,7 @@ export function ResultCard({ outcome: { statement, answer, receivedAtMs } }: { o
       {answer.rows.length > 0 && view === 'chart' && <ResultChart answer={answer} />}
       {answer.rows.length > 0 && view === 'grid' && (
         <div class="grid">
-          <DataTable label="Result" columns={columns} rows={answer.rows} pageSize={PAGE_SIZE} />
+          <DataTable label="Result" columns={columns} rows={answer.rows} pageSize={PAGE_SIZE} isPrivate />
           {answer.columns.some(isTime) && <p class="footnote">Times in the grid are in UTC.</p>}
         </div>
       )}

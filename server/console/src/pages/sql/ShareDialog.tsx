@@ -2,6 +2,7 @@
 
 import { Dialog } from '../../components/Dialog';
 import { Notice } from '../../components/messages';
+import { mayContainSecret } from '../../sql/classify';
 import { href } from '../../state/route';
 import { useAction } from '../../state/useAction';
 
@@ -12,6 +13,20 @@ export function ShareDialog({ statement, onClose }: { statement: string; onClose
     await navigator.clipboard.writeText(link);
     return 'Copied';
   };
+  if (mayContainSecret(statement)) {
+    return (
+      <Dialog title="This statement cannot be shared" onClose={onClose}>
+        <Notice tone="critical">
+          It may contain a secret, and browsers keep links in their history. Copy the text from the editor instead.
+        </Notice>
+        <footer>
+          <button type="button" onClick={onClose}>
+            Close
+          </button>
+        </footer>
+      </Dialog>
+    );
+  }
   return (
     <Dialog title="Share this statement" onClose={onClose}>
       <p>The link contains the statement but not its result. It opens the editor and runs nothing.</p>

@@ -1,12 +1,13 @@
 // The SQL page. A link fills the editor; only the user runs a statement.
 
-import { useContext, useEffect, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useState } from 'preact/hooks';
 import { query, type Answer } from '../../api/query';
 import { Card } from '../../components/Card';
 import { ConfirmContext } from '../../components/Confirm';
 import { Empty, Loading, Notice } from '../../components/messages';
 import { isReadOnly } from '../../sql/classify';
-import type { Route } from '../../state/route';
+import { editorEvents, editorState } from '../../state/editor';
+import { takeParam } from '../../state/route';
 import { useTime } from '../../state/time';
 import { useAction } from '../../state/useAction';
 import { Editor } from './Editor';
@@ -14,22 +15,32 @@ import { examples } from './examples';
 import { ResultCard, type Outcome } from './ResultCard';
 import { ShareDialog } from './ShareDialog';
 
-/** Survives a visit to another page. It is not stored, because statements can contain passwords. */
-let draft: string | undefined;
-
-export function SqlPage({ route }: { route: Route }) {
+export function SqlPage() {
   const time = useTime();
   const confirm = useContext(ConfirmContext);
-  const linked = route.params.get('q');
   const choices = examples(time);
-  const [text, setText] = useState(linked ?? draft ?? Object.values(choices)[0] ?? '');
+  const [text, setText] = useState(editorState.draft ?? Object.values(choices)[0] ?? '');
+  const [linked, setLinked] = useState<string>();
   const [isSharing, setSharing] = useState(false);
   const { start, reset, isRunning, result, error } = useAction<Outcome>();
-  useEffect(() => {
-    if (linked !== null) setText(linked);
-  }, [linked]);
-  useEffect(() => {
-    draft = text;
+
+  // The editor starts with the draft, so that Undo brings it back after a link has replaced it.
+  useLayoutEffect(() => {
+    const open = () => {
+      const statement = editorState.opened ?? takeParam('q');
+      editorState.opened = undefined;
+      if (statement === null) return;
+      setText(statement);
+      setLinked(statement);
+    };
+    open();
+    const abort = new AbortController();
+    addEventListener('hashchange', open, { signal: abort.signal });
+    editorEvents.addEventListener('open', open, { signal: abort.signal });
+    return () => abort.abort();
+  }, []);
+  useLayoutEffect(() => {
+    editorState.draft = text;
   }, [text]);
 
   const run = (statement: string) => {

@@ -3,8 +3,8 @@
 import type { Cause, Claim, Grade, Incident } from '../../api/incident';
 import { Badge } from '../../components/Badge';
 import { Code, NodeLink, StatementLink } from '../../components/cells';
+import { EditorLink } from '../../components/EditorLink';
 import { formatPercent, formatSeconds, formatTime, localizeTimes, parseTime, plural } from '../../lib/format';
-import { href } from '../../state/route';
 import { NextSteps } from './NextSteps';
 
 /** Names a node other than the incident's own. */
@@ -14,12 +14,7 @@ function Evidence({ text, statement, sql, digest = null }: Claim & { digest?: st
   return (
     <>
       <p>
-        {localizeTimes(text)}{' '}
-        {sql && (
-          <a class="evidence" href={href('sql', { q: sql })}>
-            Query
-          </a>
-        )}
+        {localizeTimes(text)} {sql && <EditorLink statement={sql}>Query</EditorLink>}
       </p>
       {statement && (
         <div class="block">

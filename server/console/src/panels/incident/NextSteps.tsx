@@ -5,6 +5,7 @@ import { isDenied } from '../../api/query';
 import { allowCommands } from '../../components/AllowCommands';
 import { NodeLink } from '../../components/cells';
 import { ChangeButton } from '../../components/Confirm';
+import { EditorLink } from '../../components/EditorLink';
 import { localizeTimes } from '../../lib/format';
 import { nodeCondition } from '../../sql/nodes';
 import { clusterTable } from '../../sql/pushed';
@@ -76,7 +77,7 @@ export function NextSteps({ steps, isCurrent }: { steps: Step[]; isCurrent: bool
                     Run it in the database of <NodeLink name={run_on} />
                   </>
                 ) : (
-                  <a href={href('sql', { q: statement })}>Open in editor</a>
+                  <EditorLink statement={statement} />
                 )}
               </small>
             </>
