@@ -13,6 +13,27 @@ const READ = new RegExp(
 /** Whether a statement is certain to change nothing. */
 export const isReadOnly = (statement: string) => READ.test(statement);
 
+const GAP = String.raw`(?:\s|${LINE_COMMENT}|${BLOCK_COMMENT})`;
+
+/** Matches a statement's first words. A space in `words` stands for any white space and comments. */
+const startsWith = (words: string) => new RegExp(String.raw`^${GAP}*(?:${words.replaceAll(' ', `${GAP}+`)})\b`, 'is');
+
+/** These need no session, or the server refuses them and names the statement to use. */
+const SESSIONLESS = startsWith('ROLLBACK CHANGE|SET (?:CONFIG|GLOBAL|PERSIST|PASSWORD|DEFAULT)');
+const BEGIN = startsWith(
+  String.raw`BEGIN|START TRANSACTION|SAVEPOINT|SET (?:\w+ )?TRANSACTION|SET\b.*\bautocommit\W*(?:0|OFF|FALSE)`,
+);
+const END = startsWith('COMMIT|ROLLBACK');
+const SETTING = startsWith('SET|USE');
+
+/** What a statement would do to a session, which HTTP lacks: begin or end a transaction, or change a setting. */
+export function sessionEffect(statement: string): 'begin' | 'end' | 'setting' | undefined {
+  if (SESSIONLESS.test(statement)) return undefined;
+  if (BEGIN.test(statement)) return 'begin';
+  if (END.test(statement)) return 'end';
+  return SETTING.test(statement) ? 'setting' : undefined;
+}
+
 /** A service can declare any setting secret, so every value of a setting counts. */
 const SETS_SECRET = /\b(?:IDENTIFIED|SET\b.*\bCONFIG|UPDATE\b.*\bSET)\b/is;
 

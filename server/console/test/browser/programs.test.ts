@@ -379,3 +379,30 @@ test('a statement stays out of the URL, and one with a secret cannot be shared',
   await sees(tab.editor, 'SELECT 42');
   assert.equal(page.url(), `${url}/#/sql`);
 });
+
+/** Publishes a setting on a new node, which never applies a change. Returns a statement that changes it. */
+async function pendingChange(type: string): Promise<string> {
+  await publishSetting(tab, `${type}/${type}_1`, greeting);
+  return `UPDATE cluster_config SET value = 'bye' WHERE node_type = '${type}' AND \`key\` = 'greeting'`;
+}
+
+test('a change that is meant for a transaction does not run', async () => {
+  const update = await pendingChange('bank');
+  const changes = await tab.query('SELECT id FROM config_changes ORDER BY id');
+  await tab.go('sql');
+  for (const [statement, error] of [
+    [`BEGIN; ${update}; ROLLBACK`, 'has no transactions'],
+    ['ROLLBACK', 'has run no change since'],
+    ['BEGIN', 'has no transactions'],
+    [update, 'would commit at once'],
+    ['ROLLBACK', 'has run no change since'],
+    ['ROLLBACK', 'ROLLBACK CHANGE'],
+    ['SET ROLE NONE', 'no effect on later statements'],
+  ] as const) {
+    await tab.run(statement);
+    await sees(page.getByRole('alert'), error);
+  }
+  assert.deepEqual(await tab.query('SELECT id FROM config_changes ORDER BY id'), changes);
+  await tab.run(update);
+  await tab.confirm('Cancel');
+});

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isReadOnly, mayContainSecret } from '../../src/sql/classify';
+import { isReadOnly, mayContainSecret, sessionEffect } from '../../src/sql/classify';
 import { nodeCondition } from '../../src/sql/nodes';
 import { identifier, integer, quote, sql } from '../../src/sql/template';
 import { awkwardStrings, seeded } from '../random';
@@ -58,6 +58,35 @@ test('comments neither hide a change nor a query', () => {
     assert.equal(isReadOnly(`${before}KILL 1${after}\nSELECT 1`), false, before + after);
     assert.equal(isReadOnly(`${before}SELECT 1${after}`), true, before);
   }
+});
+
+test('statements that need a session are recognized', () => {
+  const expected = {
+    begin: [
+      'BEGIN',
+      'begin; UPDATE cluster_config SET value = 1; ROLLBACK',
+      '-- a\nSTART /* b */ TRANSACTION READ ONLY',
+      'SET autocommit = 0',
+      "SET a = 1, @@session.autocommit := 'OFF'",
+      'SET SESSION TRANSACTION READ ONLY',
+      'SAVEPOINT a',
+    ],
+    end: ['ROLLBACK', 'rollback work;', 'COMMIT'],
+    setting: ['USE history', 'SET ROLE NONE', 'SET @a = 1', 'SET autocommit = 1', 'SET config_x = 1'],
+  };
+  for (const [effect, statements] of Object.entries(expected)) {
+    for (const statement of statements) assert.equal(sessionEffect(statement), effect, statement);
+  }
+  const others = [
+    'SET CONFIG mysql autocommit = 0',
+    'set /* a */\n  config mysql a = 1',
+    'ROLLBACK  CHANGE 7',
+    'SET GLOBAL autocommit = 0',
+    "SET PASSWORD = 'a'",
+    "SELECT 'BEGIN'",
+    'UPDATE cluster_config SET value = 1',
+  ];
+  for (const statement of others) assert.equal(sessionEffect(statement), undefined, statement);
 });
 
 test('passwords, tokens and the values of settings count as secrets', () => {

@@ -14,6 +14,7 @@ import { Editor } from './Editor';
 import { examples } from './examples';
 import { ResultCard, type Outcome } from './ResultCard';
 import { ShareDialog } from './ShareDialog';
+import { admit } from './transaction';
 
 export function SqlPage() {
   const time = useTime();
@@ -43,17 +44,21 @@ export function SqlPage() {
     editorState.draft = text;
   }, [text]);
 
+  const fail = (cause: Error) => start(() => Promise.reject(cause));
   const run = (statement: string) => {
     if (!statement.trim()) return;
     const outcome = (answer: Answer) => ({ statement, answer, receivedAtMs: Date.now() });
-    if (isReadOnly(statement)) {
+    const refusal = admit(statement);
+    if (refusal) {
+      fail(new Error(refusal));
+    } else if (isReadOnly(statement)) {
       start((signal) => query(statement, { signal }).then(outcome));
     } else if (time.isPast) {
-      start(() => Promise.reject(new Error('Only queries can run while you view the past. Return to live first.')));
+      fail(new Error('Only queries can run while you view the past. Return to live first.'));
     } else {
       confirm({
         title: 'Run this statement?',
-        body: 'It is not a query, so it may change the cluster or its nodes.',
+        body: 'It is not a query, so it may change the cluster or its nodes. It commits at once.',
         statement,
         verb: 'Run statement',
         isDestructive: true,
