@@ -58,3 +58,7 @@ export function isMissingData(error: ApiError): boolean {
 }
 
 export const isDenied = (error: ApiError) => error.status === 403;
+
+/** Whether a change was started, but failed or outlasted its WAIT. Sending it again cannot help. */
+export const isUnsuccessfulChange = (error: ApiError) =>
+  ['change_failed', 'change_pending'].includes(error.diagnostic?.code ?? '');

@@ -4,7 +4,8 @@
 
 import { createContext, type ComponentChildren } from 'preact';
 import { useContext, useState } from 'preact/hooks';
-import { query, type Answer } from '../api/query';
+import { ApiError } from '../api/http';
+import { isUnsuccessfulChange, query, type Answer } from '../api/query';
 import { randomId } from '../lib/random';
 import { useRestriction, type Privilege } from '../state/privileges';
 import { useAction } from '../state/useAction';
@@ -22,6 +23,7 @@ export interface Confirmation {
   /** Announced after success. */
   done: string;
   onDone?: (answer: Answer) => void;
+  onFailure?: (error: ApiError) => void;
 }
 
 export const ConfirmContext = createContext<(confirmation: Confirmation) => void>(() => undefined);
@@ -30,18 +32,33 @@ interface DialogProps {
   confirmation: Confirmation;
   onClose: () => void;
   onDone: (message: string) => void;
+  /** Reports a failure that arrives after the dialog has closed. */
+  onLateFailure: (message: string) => void;
 }
 
-export function ConfirmDialog({ confirmation, onClose, onDone }: DialogProps) {
+export function ConfirmDialog({ confirmation, onClose, onDone, onLateFailure }: DialogProps) {
   const { title, body, statement, verb, isDestructive } = confirmation;
   const [idempotencyKey] = useState(randomId);
+  const [isFinal, setFinal] = useState(false);
   const { start, isRunning, error } = useAction();
+  const send = async (closed: AbortSignal) => {
+    try {
+      return await query(statement, { idempotencyKey });
+    } catch (thrown) {
+      const failure = ApiError.from(thrown);
+      setFinal(isUnsuccessfulChange(failure));
+      confirmation.onFailure?.(failure);
+      if (closed.aborted) onLateFailure(`${verb}: ${failure.message}`);
+      throw failure;
+    } finally {
+      refreshAll();
+    }
+  };
   const run = () =>
-    start(async () => {
-      const answer = await query(statement, { idempotencyKey });
+    start(async (closed) => {
+      const answer = await send(closed);
       confirmation.onDone?.(answer);
       onDone([confirmation.done, ...answer.warnings].join(' '));
-      refreshAll();
     });
   return (
     <Dialog title={title} isBusy={isRunning} onClose={onClose}>
@@ -55,11 +72,13 @@ export function ConfirmDialog({ confirmation, onClose, onDone }: DialogProps) {
       )}
       <footer>
         <button type="button" autofocus disabled={isRunning} onClick={onClose}>
-          Cancel
+          {isFinal ? 'Close' : 'Cancel'}
         </button>
-        <button type="button" class={isDestructive ? 'danger' : 'primary'} disabled={isRunning} onClick={run}>
-          {isRunning ? 'Running…' : verb}
-        </button>
+        {!isFinal && (
+          <button type="button" class={isDestructive ? 'danger' : 'primary'} disabled={isRunning} onClick={run}>
+            {isRunning ? 'Running…' : verb}
+          </button>
+        )}
       </footer>
     </Dialog>
   );

@@ -33,6 +33,7 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
   const catalog = useCatalog(hasPrivilege);
   const [confirmation, setConfirmation] = useState<Confirmation>();
   const [toast, setToast] = useState('');
+  const [lateFailure, setLateFailure] = useState('');
   const heading = useRef<HTMLHeadingElement>(null);
   useShortcuts(time, connection);
 
@@ -53,7 +54,8 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
   }, [toast]);
 
   const finish = (message: string) => {
-    setConfirmation(undefined);
+    // The user may have opened another dialog while the statement ran.
+    setConfirmation((open) => (open === confirmation ? undefined : open));
     setToast(message);
   };
   return (
@@ -75,6 +77,14 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
                   <StaleBanner replica={session.replica} />
                   <PaceBanner />
                   <PastBanner />
+                  {lateFailure && (
+                    <Notice tone="critical">
+                      {lateFailure}{' '}
+                      <button type="button" class="small" onClick={() => setLateFailure('')}>
+                        Dismiss
+                      </button>
+                    </Notice>
+                  )}
                 </div>
                 <div class="page">
                   <ErrorBoundary key={path}>
@@ -97,6 +107,7 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
                     confirmation={confirmation}
                     onClose={() => setConfirmation(undefined)}
                     onDone={finish}
+                    onLateFailure={setLateFailure}
                   />
                 )}
               </main>

@@ -406,3 +406,53 @@ test('a change that is meant for a transaction does not run', async () => {
   await tab.run(update);
   await tab.confirm('Cancel');
 });
+
+async function assertFailsOnce(statement: string, error: string | RegExp): Promise<void> {
+  await tab.go('sql');
+  await tab.run('SELECT 42');
+  await sees(tab.rows('Result'), '42');
+  await tab.run(statement);
+  await button(tab.dialog, 'Run statement').click();
+  await sees(tab.dialog.getByRole('alert'), error);
+  assert.deepEqual(await tab.dialog.getByRole('button').allInnerTexts(), ['Close']);
+  await tab.confirm('Close');
+  await sees(tab.panel('Result').getByRole('alert'), error);
+  tab.checkErrors(/status of 409/);
+}
+
+/** Answers the statements that contain WAIT, once `delay` has resolved. */
+async function failWaits(delay?: Promise<void>): Promise<void> {
+  const detail = 'change 7 failed on bank/bank_1';
+  const json = { detail, diagnostic: { code: 'change_failed', message: detail } };
+  await page.route('**/v1/query', async (route) => {
+    if (!route.request().postData()?.includes(' WAIT')) return route.continue();
+    await delay;
+    return route.fulfill({ status: 409, contentType: 'application/problem+json', json });
+  });
+}
+
+test('a failed change is an error, and cannot be sent again', async (context) => {
+  context.after(() => page.unrouteAll({ behavior: 'wait' }));
+  await failWaits();
+  await assertFailsOnce("SET CONFIG bank greeting = 'bye' WAIT", 'change 7 failed');
+});
+
+test('an expired WAIT is an error, and cannot be sent again', async () => {
+  await assertFailsOnce(`${await pendingChange('slow')} WAIT 1s`, /change \d+/);
+});
+
+test('a failure is shown although its dialog was closed', async (context) => {
+  let respond = (): void => undefined;
+  context.after(() => (respond(), page.unrouteAll({ behavior: 'wait' })));
+  await failWaits(new Promise((resolve) => (respond = resolve)));
+  await tab.go('rules');
+  await tab.go('sql');
+  await tab.run("SET CONFIG bank greeting = 'bye' WAIT");
+  await button(tab.dialog, 'Run statement').click();
+  await page.goBack();
+  await tab.dialog.waitFor({ state: 'detached' });
+  respond();
+  await sees(page.getByRole('alert'), 'change 7 failed');
+  await button(page, 'Dismiss').click();
+  tab.checkErrors(/status of 409/);
+});

@@ -64,6 +64,7 @@ export function SqlPage() {
         isDestructive: true,
         done: 'The statement succeeded.',
         onDone: (answer) => start(() => Promise.resolve(outcome(answer))),
+        onFailure: fail,
       });
     }
   };
