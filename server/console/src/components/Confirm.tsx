@@ -20,6 +20,8 @@ export interface Confirmation {
   /** The label of the button that runs the statement. */
   verb: string;
   isDestructive?: boolean;
+  /** Runs just before a statement that has no IF REVISION. Returns why it is out of date, if it is. */
+  findConflict?: () => Promise<string | undefined>;
   /** Announced after success. */
   done: string;
   onDone?: (answer: Answer) => void;
@@ -42,11 +44,14 @@ export function ConfirmDialog({ confirmation, onClose, onDone, onLateFailure }: 
   const [isFinal, setFinal] = useState(false);
   const { start, isRunning, error } = useAction();
   const send = async (closed: AbortSignal) => {
+    let conflict: string | undefined;
     try {
+      conflict = await confirmation.findConflict?.();
+      if (conflict) throw new Error(conflict);
       return await query(statement, { idempotencyKey });
     } catch (thrown) {
       const failure = ApiError.from(thrown);
-      setFinal(isUnsuccessfulChange(failure));
+      setFinal(conflict !== undefined || isUnsuccessfulChange(failure));
       confirmation.onFailure?.(failure);
       if (closed.aborted) onLateFailure(`${verb}: ${failure.message}`);
       throw failure;
@@ -67,7 +72,7 @@ export function ConfirmDialog({ confirmation, onClose, onDone, onLateFailure }: 
       {error && (
         <Notice tone="critical">
           {error.message}{' '}
-          {error.status === 0 && 'The outcome is unknown. Retrying here applies the change at most once.'}
+          {error.status === 0 && !isFinal && 'The outcome is unknown. Retrying here applies the change at most once.'}
         </Notice>
       )}
       <footer>

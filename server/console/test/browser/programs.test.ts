@@ -9,7 +9,7 @@ import { sql } from '../../src/sql/template';
 import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
 import { publishSetting, register, startCounting } from './publisher';
-import { button, sees, Tab } from './tab';
+import { button, sees, Tab, until } from './tab';
 
 const [url = '', password = '', hostile = ''] = process.argv.slice(2);
 const browser = await launchChromium();
@@ -455,4 +455,58 @@ test('a failure is shown although its dialog was closed', async (context) => {
   await sees(page.getByRole('alert'), 'change 7 failed');
   await button(page, 'Dismiss').click();
   tab.checkErrors(/status of 409/);
+});
+
+const ruleOf = async (name: string) =>
+  (await tab.query(`SELECT for_s, hint FROM inspection.rules WHERE name = '${name}'`))[0];
+
+const replaceRule = (name: string, hint: string) =>
+  tab.query(`CREATE OR REPLACE RULE ${name} SEVERITY INFO FOR '5m' HINT '${hint}'
+    AS SELECT node_type, id AS node_id, '${hint}' AS item, 1 AS value, 0 AS reference FROM nodes WHERE FALSE`);
+
+test("a rule's duration is parsed or refused", async () => {
+  await replaceRule('timed', 'first');
+  await tab.go('rules/timed');
+  const duration = page.getByLabel('Fires after');
+  await duration.fill('10m');
+  await button(page, 'Save').click();
+  await tab.confirm('Save rule');
+  assert.deepEqual(await ruleOf('timed'), { for_s: 600, hint: 'first' });
+  for (const invalid of ['', '10', 'soon']) {
+    await duration.fill(invalid);
+    await sees(page.getByRole('alert'), 'not a valid duration');
+    assert.equal(await button(page, 'Save').isDisabled(), true);
+  }
+});
+
+test("a rule's form does not revert another user's edit", async () => {
+  await replaceRule('shared', 'first');
+  await tab.go('rules/shared');
+  const hint = page.getByLabel('Hint');
+  const shows = (text: string) => until(`the hint is ${text}`, async () => (await hint.inputValue()) === text);
+
+  // Without unsaved edits, the form follows the rule.
+  await hint.fill('mine');
+  await button(page, 'Save').click();
+  await tab.confirm('Save rule');
+  for (const text of ['second', 'third']) {
+    await replaceRule('shared', text);
+    await shows(text);
+    await sees(tab.editor, text);
+  }
+
+  // The rule changes while the confirmation is open.
+  await hint.fill('stale');
+  await button(page, 'Save').click();
+  await replaceRule('shared', 'fourth');
+  await button(tab.dialog, 'Save rule').click();
+  await sees(tab.dialog.getByRole('alert'), 'has changed since');
+  await tab.confirm('Close');
+  assert.deepEqual(await ruleOf('shared'), { for_s: 300, hint: 'fourth' });
+
+  await sees(tab.panel('Definition').getByRole('alert'), 'has changed since');
+  assert.equal(await button(page, 'Save').isDisabled(), true);
+  await shows('stale');
+  await button(page, 'Discard my edits').click();
+  await shows('fourth');
 });

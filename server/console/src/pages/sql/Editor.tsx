@@ -83,6 +83,8 @@ export function Editor(props: Props) {
   const view = useRef<EditorView>();
   const latest = useRef(props);
   latest.current = props;
+  // A new `text` is not an edit by the user.
+  const isFollowing = useRef(false);
   const { answer } = useQuery<SchemaColumn>(
     sql`
 SELECT IF(table_schema = 'unum', table_name, CONCAT(table_schema, '.', table_name)) AS table_name, column_name AS column_name
@@ -118,7 +120,7 @@ FROM information_schema.columns LIMIT ${COLUMNS_MAX}`,
         EditorView.lineWrapping,
         EditorView.contentAttributes.of({ 'aria-label': 'SQL statement', tabindex: '0' }),
         EditorView.updateListener.of((update) => {
-          if (update.docChanged) latest.current.onChange(update.state.doc.toString());
+          if (update.docChanged && !isFollowing.current) latest.current.onChange(update.state.doc.toString());
         }),
       ],
     });
@@ -129,7 +131,9 @@ FROM information_schema.columns LIMIT ${COLUMNS_MAX}`,
   useLayoutEffect(() => {
     const editor = view.current;
     if (editor && editor.state.doc.toString() !== props.text) {
+      isFollowing.current = true;
       editor.dispatch({ changes: { from: 0, to: editor.state.doc.length, insert: props.text } });
+      isFollowing.current = false;
     }
   }, [props.text]);
 
