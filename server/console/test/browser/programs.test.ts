@@ -510,3 +510,48 @@ test("a rule's form does not revert another user's edit", async () => {
   await button(page, 'Discard my edits').click();
   await shows('fourth');
 });
+
+test('Resume is refused if the rollout has moved on since the click', async () => {
+  const update = await pendingChange('shop');
+  await publishSetting(tab, 'shop/shop_2', greeting);
+  for (let i = 0; i < 3; i++) await tab.query('CREATE SAMPLE');
+  const id = String((await tab.query(`${update} ROLLOUT 1, 100% BAKE 1h`))[0]?.change_id);
+  await tab.query(`PAUSE CHANGE ${id}`);
+  await tab.go(`configuration?change=${id}`);
+  await button(tab.panel(`Rollout ${id}`), 'Resume').click();
+  await tab.query(`RESUME CHANGE ${id}`);
+  await button(tab.dialog, 'Resume').click();
+  await sees(tab.dialog.getByRole('alert'), 'has moved on');
+  await tab.confirm('Close');
+});
+
+test("a diagnosis's change does not overwrite a later one", async (context) => {
+  const node = await register(tab, 'db/db_1');
+  await node.push({ config: [greeting] });
+  await tab.query('CREATE SAMPLE');
+  await tab.query('CREATE SAMPLE');
+  const step = {
+    text: 'Set it back.',
+    sql: "SET CONFIG 'db/db_1' `greeting` = 'hi'",
+    action: { type: 'set_config', node: 'db/db_1', key: 'greeting', value: 'hi' },
+  };
+  const time = '2020-01-01T00:00:00Z';
+  const details = JSON.stringify({
+    ...{ kind: 'slow', severity: 'warning', node: 'db/db_1', summary: 'Slow', statement: null, db_time_s: null },
+    ...{ started_at: time, last_seen: time, next_steps: [step], chain: [], effects: [], changes: [] },
+    ...{ details: [], ruled_out: [], not_checked: [] },
+  });
+  const json = { rows: [{ status: 'incident', details }], warnings: [], elapsed_us: 0 };
+  await page.route('**/v1/query', (route) =>
+    route.request().postData()?.includes('diagnose(') ? route.fulfill({ json }) : route.continue(),
+  );
+  context.after(() => page.unrouteAll({ behavior: 'wait' }));
+  await tab.go('incident?nodes=db/db_1');
+  await page.reload();
+  await button(tab.panel('Diagnosis'), 'Change setting').click();
+  await node.push({ config: [{ ...greeting, value: 'edited' }] });
+  await button(tab.dialog, 'Change setting').click();
+  await sees(tab.dialog.getByRole('alert'), 'revision');
+  await tab.confirm('Cancel');
+  tab.checkErrors(/status of 409/);
+});

@@ -1,6 +1,6 @@
 // Pauses, resumes, cancels or rolls back a change.
 
-import type { Answer } from '../../api/query';
+import { query, type Answer } from '../../api/query';
 import { ChangeButton } from '../../components/Confirm';
 import { Warnings } from '../../components/messages';
 import { Result } from '../../components/Panel';
@@ -10,15 +10,31 @@ import { useQuery } from '../../state/useQuery';
 import { Preview, type PlannedSetting } from './Preview';
 
 function RollbackPreview({ id }: { id: string }) {
-  const query = useQuery<PlannedSetting>(sql`ROLLBACK CHANGE ${integer(id)} DRY RUN`, { once: true });
+  const preview = useQuery<PlannedSetting>(sql`ROLLBACK CHANGE ${integer(id)} DRY RUN`, { once: true });
   return (
     <>
-      <Result query={query} empty="No node has a value to restore.">
+      <Result query={preview} empty="No node has a value to restore.">
         {(rows) => <Preview rows={rows} />}
       </Result>
-      <Warnings warnings={query.answer?.warnings ?? []} />
+      <Warnings warnings={preview.answer?.warnings ?? []} />
     </>
   );
+}
+
+/** Reads where a change stands, so that a confirmation cannot release a stage that the user has not seen. */
+function watchStage(id: string, shownState: string): () => Promise<string | undefined> {
+  const { text } = sql`SELECT COALESCE(r.state, c.state) AS state, r.stage FROM config_changes c
+LEFT JOIN inspection.rollouts r ON r.change_id = c.id WHERE c.id = ${integer(id)}`;
+  const read = async () => (await query<{ state: string; stage: string | null }>(text)).rows[0];
+  const seen = read().catch(() => undefined);
+  return async () => {
+    const before = await seen;
+    if (!before) return `The state of change ${id} could not be read. Close this dialog and try again.`;
+    const now = await read();
+    return now?.state === shownState && now.stage === before.stage
+      ? undefined
+      : `Change ${id} has moved on. Close this dialog and review it.`;
+  };
 }
 
 /** `state` is that of the change's rollout, if it has one. `isOpen` tells whether some nodes have no outcome. */
@@ -37,6 +53,7 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
     body: 'The change goes on, although its current stage has not passed.',
     statement: sql`RESUME CHANGE ${integer(id)} FORCE`.text,
     verb: 'Force',
+    findConflict: watchStage(id, state),
     isDestructive: true,
     done: `Change ${id} was forced.`,
   });
@@ -50,6 +67,7 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
           : 'The nodes that are waiting for the canaries apply the change.',
     statement: sql`RESUME CHANGE ${integer(id)}`.text,
     verb: 'Resume',
+    findConflict: watchStage(id, state),
     done: `Change ${id} was resumed.`,
   });
   const cancel = () => ({

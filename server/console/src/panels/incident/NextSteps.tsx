@@ -3,7 +3,7 @@
 import type { Action, Step } from '../../api/incident';
 import { isDenied } from '../../api/query';
 import { allowCommands } from '../../components/AllowCommands';
-import { NodeLink } from '../../components/cells';
+import { NodeLink, SettingValue } from '../../components/cells';
 import { ChangeButton } from '../../components/Confirm';
 import { EditorLink } from '../../components/EditorLink';
 import { localizeTimes } from '../../lib/format';
@@ -34,30 +34,66 @@ WHERE ${nodeCondition(node)} AND id = ${integer(String(session_id))}`);
   );
 }
 
-function Perform({ text, action, statement }: { text: string; action: Action; statement: string }) {
-  const node = 'key' in action ? action.node : '';
-  const lacking = useLacking('config', node, node !== '');
-  if (action.type === 'kill') return <Kill {...action} />;
-  const isRollback = action.type === 'rollback_change';
-  const verb = isRollback ? 'Roll back' : 'Change setting';
+interface Offer {
+  text: string;
+  statement: string;
+}
+
+const STARTED = 'The change was started. The Configuration page shows its progress.';
+
+/** The setting may have changed since the diagnosis, so the confirmation shows its value and insists on it. */
+function SetConfig({ text, statement, node, setting }: Offer & { node: string; setting: string }) {
+  const { answer, error } = useQuery<{ value: string | null }>(
+    sql`SELECT value FROM ${clusterTable('config')} WHERE ${nodeCondition(node)} AND \`key\` = ${setting}`,
+  );
+  const lacking = useLacking('config', node);
   const confirmation = () => ({
-    title: isRollback ? `Roll back change ${action.change_id}?` : `Change ${action.key} on ${action.node}?`,
-    body: text,
-    statement,
-    verb,
+    title: `Change ${setting} on ${node}?`,
+    body: (
+      <>
+        {text} The current value is <SettingValue value={answer?.rows[0]?.value ?? null} />.
+      </>
+    ),
+    statement: `${statement} IF REVISION = ${answer?.revision ?? 0}`,
+    verb: 'Change setting',
     isDestructive: true,
-    done: 'The change was started. The Configuration page shows its progress.',
+    done: STARTED,
   });
+  const restriction = answer ? undefined : (error?.message ?? 'Reading the current value.');
   return (
     allowCommands(lacking) ?? (
       <span class="buttons">
-        <ChangeButton privilege="CONFIG" class="danger" confirmation={confirmation}>
-          {verb}
+        <ChangeButton privilege="CONFIG" class="danger" restriction={restriction} confirmation={confirmation}>
+          Change setting
         </ChangeButton>
-        {isRollback && <a href={href('configuration', { change: String(action.change_id) })}>View the change</a>}
       </span>
     )
   );
+}
+
+function RollBack({ text, statement, id }: Offer & { id: string }) {
+  const confirmation = () => ({
+    title: `Roll back change ${id}?`,
+    body: text,
+    statement,
+    verb: 'Roll back',
+    isDestructive: true,
+    done: STARTED,
+  });
+  return (
+    <span class="buttons">
+      <ChangeButton privilege="CONFIG" class="danger" confirmation={confirmation}>
+        Roll back
+      </ChangeButton>
+      <a href={href('configuration', { change: id })}>View the change</a>
+    </span>
+  );
+}
+
+function Perform({ action, ...offer }: Offer & { action: Action }) {
+  if (action.type === 'kill') return <Kill {...action} />;
+  if (action.type === 'rollback_change') return <RollBack {...offer} id={String(action.change_id)} />;
+  return <SetConfig {...offer} node={action.node} setting={action.key} />;
 }
 
 /** Unless the incident is current, a session's ID may have been reused, so no kill is offered. */
