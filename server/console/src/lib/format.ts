@@ -86,7 +86,7 @@ export const setUtc = (value: boolean) => (usesUtc = value);
 
 const offsetMinutes = (timeMs: number) => (usesUtc ? 0 : -new Date(timeMs).getTimezoneOffset());
 
-export const parseLocalInput = (text: string) => Date.parse(usesUtc ? `${text}Z` : text);
+export const parseLocalInput = (text: string, isInUtc = usesUtc) => Date.parse(isInUtc ? `${text}Z` : text);
 
 /** The value of a `datetime-local` input. */
 export function toLocalInput(timeMs: number): string {

@@ -9,7 +9,7 @@ import { useCatalog } from '../state/catalog';
 import { ConnectionContext, useHeartbeat } from '../state/connection';
 import { NotesContext, useNotes } from '../state/notes';
 import { PrivilegeContext, useGrants } from '../state/privileges';
-import { useRoute } from '../state/route';
+import { setParams, useRoute } from '../state/route';
 import { parseSelection } from '../state/selection';
 import { TimeContext, useTimeWindow } from '../state/time';
 import { CatalogContext } from '../state/useQuery';
@@ -28,7 +28,8 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
   const toggleUtc = useZoneSwitch();
   const [notes, reportWarnings] = useNotes();
   const connection = useHeartbeat(session);
-  const time = useTimeWindow(parseSelection(route.params));
+  const { invalid, ...selection } = parseSelection(route.params);
+  const time = useTimeWindow(selection);
   const hasPrivilege = useGrants(session);
   const catalog = useCatalog(hasPrivilege);
   const [confirmation, setConfirmation] = useState<Confirmation>();
@@ -91,7 +92,11 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
                     {page ? (
                       <NotesContext.Provider value={reportWarnings}>
                         <CatalogContext.Provider value={catalog}>
-                          <page.View route={route} />
+                          {invalid ? (
+                            <InvalidParam name={invalid} value={route.params.get(invalid) ?? ''} />
+                          ) : (
+                            <page.View route={route} />
+                          )}
                         </CatalogContext.Provider>
                       </NotesContext.Provider>
                     ) : (
@@ -116,6 +121,22 @@ export function Shell({ session, onToggleTheme }: { session: Session; onToggleTh
         </PrivilegeContext.Provider>
       </TimeContext.Provider>
     </ConnectionContext.Provider>
+  );
+}
+
+const PARAM_FORMS = {
+  at: 'a time with its zone, such as 2026-03-01T03:12:00Z',
+  range: 'a duration of up to 366 days, such as 15m',
+};
+
+function InvalidParam({ name, value }: { name: keyof typeof PARAM_FORMS; value: string }) {
+  return (
+    <Notice tone="critical">
+      <code>{`${name}=${value}`}</code> in this link is not valid. Specify {PARAM_FORMS[name]}.{' '}
+      <button type="button" class="small" onClick={() => setParams({ [name]: null })}>
+        Use the default
+      </button>
+    </Notice>
   );
 }
 

@@ -93,6 +93,7 @@ export function TimePicker({ onToggleUtc }: { onToggleUtc: () => void }) {
             type="datetime-local"
             step={1}
             required
+            max={toLocalInput(nowMs())}
             value={custom}
             onInput={(event) => setCustom(event.currentTarget.value)}
           />

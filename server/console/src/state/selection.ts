@@ -1,5 +1,6 @@
 // The time picker's selection, as stored in the URL.
 
+import { parseDuration } from '../lib/duration';
 import { setParams } from './route';
 
 export const RANGES_S = [300, 900, 3600, 6 * 3600, 86_400, 7 * 86_400];
@@ -15,14 +16,30 @@ export interface TimeSelection {
   rangeS: number;
 }
 
-/** Invalid parameters select the defaults. */
-export function parseSelection(params: URLSearchParams): TimeSelection {
-  const atMs = Date.parse(params.get('at') ?? '');
-  const rangeS = Math.round(Number(params.get('range')));
-  return {
-    atMs: atMs > 0 && atMs < TIME_MS_MAX ? atMs : null,
-    rangeS: rangeS > 0 ? Math.min(Math.max(rangeS, RANGE_S_MIN), RANGE_S_MAX) : RANGE_S_DEFAULT,
-  };
+/** The zone is required. Its plus sign arrives as a space if the link does not escape it. */
+const TIME = /^(\d{4}-\d\d-\d\d)T(\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+ -]\d\d:\d\d)$/;
+
+function parseAt(text: string): number | undefined {
+  const [, day, time, zone] = TIME.exec(text) ?? [];
+  if (!day || !time || !zone) return undefined;
+  const atMs = Date.parse(`${day}T${time}${zone.replace(' ', '+')}`);
+  // Some browsers read February 30 as a day in March.
+  return atMs > 0 && atMs < TIME_MS_MAX && new Date(day).toISOString().startsWith(day) ? atMs : undefined;
+}
+
+function parseRange(text: string): number | undefined {
+  const seconds = /^\d+$/.test(text) ? Number(text) : parseDuration(text);
+  return seconds && seconds <= RANGE_S_MAX ? Math.max(seconds, RANGE_S_MIN) : undefined;
+}
+
+/** `invalid` names a parameter that cannot be read. The selection then has its default, and must not be shown. */
+export function parseSelection(params: URLSearchParams): TimeSelection & { invalid?: 'at' | 'range' } {
+  const [at, range] = [params.get('at'), params.get('range')];
+  const atMs = at ? parseAt(at) : null;
+  const rangeS = range ? parseRange(range) : RANGE_S_DEFAULT;
+  const selection = { atMs: atMs ?? null, rangeS: rangeS ?? RANGE_S_DEFAULT };
+  if (atMs === undefined) return { ...selection, invalid: 'at' };
+  return rangeS === undefined ? { ...selection, invalid: 'range' } : selection;
 }
 
 /** Rounds up to a second, so that a sample's own time selects that sample. */

@@ -555,3 +555,35 @@ test("a diagnosis's change does not overwrite a later one", async (context) => {
   await tab.confirm('Cancel');
   tab.checkErrors(/status of 409/);
 });
+
+test('a link with an invalid time shows no other time instead', async () => {
+  await tab.go('rules?range=10m');
+  assert.equal(await page.getByLabel('Range').inputValue(), '600');
+  await tab.go('rules?at=yesterday');
+  await sees(page.getByRole('alert'), 'at=yesterday');
+  assert.equal(await tab.panel('All rules').count(), 0);
+  await button(page, 'Use the default').click();
+  await tab.panel('All rules').waitFor();
+});
+
+test('a typed time keeps its meaning, and the future is refused', async () => {
+  await tab.go('reports?compare=custom');
+  await page.getByLabel('Compare from').fill('2020-01-01T05:30');
+  await button(page, 'UTC').click();
+  assert.match(await page.getByLabel('Compare from').inputValue(), /^2020-01-01T00:00/);
+  await button(page, 'UTC').click();
+
+  await button(page, /^Choose a time/).click();
+  await page.getByLabel('Exact time').fill('2999-01-01T00:00');
+  await page.getByLabel('Exact time').and(page.locator(':invalid')).waitFor();
+  await page.keyboard.press('Escape');
+});
+
+test('a pasted value does not lose its line breaks', async () => {
+  await tab.go('configuration?nodes=api&key=greeting');
+  await page.context().grantPermissions(['clipboard-write']);
+  await page.evaluate(() => navigator.clipboard.writeText('first\nsecond'));
+  await page.getByLabel('New value').press('Control+v');
+  assert.equal(await page.getByLabel('New value').inputValue(), '');
+  await sees(page.getByRole('alert'), 'several lines');
+});

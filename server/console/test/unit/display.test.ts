@@ -36,13 +36,24 @@ test('SQL times are UTC and are shown in the local zone', () => {
   assert.equal(utcOffset(Date.UTC(2020, 0)), '-03:30');
 });
 
-test('the selection survives the URL, and invalid parameters select the defaults', () => {
-  const parse = (search: string) => parseSelection(new URLSearchParams(search));
+const parse = (search: string) => parseSelection(new URLSearchParams(search));
+
+test('the selection survives the URL', () => {
   assert.deepEqual(parse(`at=${atParam(1_700_000_000_001)}&range=90`), { atMs: 1_700_000_001_000, rangeS: 90 });
-  for (const bad of ['', "at=x'&range=-1", 'at=%2B200000-01-01T00:00:00Z&range=NaN']) {
-    assert.deepEqual(parse(bad), { atMs: null, rangeS: 3600 });
+  assert.deepEqual(parse(''), { atMs: null, rangeS: 3600 });
+  assert.equal(parse('range=10m').rangeS, 600);
+  // In a URL, an unescaped plus sign stands for a space.
+  for (const at of ['2020-01-01T09:00:00+09:00', '2020-01-01T09:00%2B09:00', '2019-12-31T23:00:00.000-01:00']) {
+    assert.equal(parse(`at=${at}`).atMs, Date.UTC(2020, 0), at);
   }
-  assert.equal(parse('range=1e99').rangeS, 366 * 86_400);
+});
+
+test('an invalid time or range in the URL is reported', () => {
+  const times = ["x'", '5', '2020-01-01', '2020-01-01T00:00:00', '2020-02-30T00:00:00Z', '%2B200000-01-01T00:00:00Z'];
+  for (const at of times) assert.equal(parse(`at=${at}`).invalid, 'at', at);
+  for (const range of ['-1', '0', 'NaN', '1e99', '0x10', '10x', '367d']) {
+    assert.equal(parse(`range=${range}`).invalid, 'range', range);
+  }
 });
 
 test('a line breaks at a gap, but not at the times of other lines', () => {

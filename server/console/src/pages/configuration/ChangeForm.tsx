@@ -91,6 +91,13 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
     setForm({ ...form, ...fields });
   };
 
+  // An input replaces line breaks with spaces, and the dry run would not show that in a secret.
+  const refuseLines = (event: ClipboardEvent) => {
+    if (!/[\r\n]/.test(event.clipboardData?.getData('text').trimEnd() ?? '')) return;
+    event.preventDefault();
+    dryRun.start(() => Promise.reject(new Error('The pasted value has several lines. Set it on the SQL page.')));
+  };
+
   const { nodes, setting, value } = form;
   const commands = allowCommands(useLacking('config', nodes, nodes !== ''));
   const isOneNode = nodes.includes('/');
@@ -174,6 +181,7 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
               spellcheck={false}
               value={value}
               onInput={(event) => edit({ value: event.currentTarget.value })}
+              onPaste={refuseLines}
             />
           </label>
           <label class="field">

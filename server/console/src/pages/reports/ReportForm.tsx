@@ -5,7 +5,7 @@ import type { ReportRequest } from '../../api/report';
 import { Card } from '../../components/Card';
 import { NodeSelect } from '../../components/inputs';
 import { Notice } from '../../components/messages';
-import { formatTime, parseLocalInput, parseTime, toLocalInput, toRfc3339 } from '../../lib/format';
+import { formatTime, isUtc, parseLocalInput, parseTime, toLocalInput, toRfc3339 } from '../../lib/format';
 import { sql } from '../../sql/template';
 import { useParam } from '../../state/route';
 import { useTime, type Samples } from '../../state/time';
@@ -46,6 +46,13 @@ export function ReportForm({ isRunning, onSubmit, onCancel }: Props) {
     const startMs = (atMs ?? Date.now()) - rangeS * 1000;
     return { from: toLocalInput(startMs - rangeS * 1000), to: toLocalInput(startMs) };
   });
+  // The fields hold wall-clock times, so they are converted when the user switches the zone.
+  const [wasUtc, setWasUtc] = useState(isUtc());
+  if (wasUtc !== isUtc()) {
+    const convert = (text: string) => text && toLocalInput(parseLocalInput(text, wasUtc));
+    setCustom({ from: convert(custom.from), to: convert(custom.to) });
+    setWasUtc(isUtc());
+  }
   const baselines = useQuery<{ name: string }>(
     sql`SELECT name FROM information_schema.history_baselines ORDER BY name`,
   );
