@@ -244,6 +244,26 @@ def test_secret_is_masked_and_survives_a_restart(client, new_node, name, certs, 
     assert start()[1].get() == "hunter2"
 
 
+def test_setting_that_only_the_replica_masks_can_be_changed(client, new_node, name, monkeypatch):
+    def try_to_set(value):
+        with suppress(DatabaseError):
+            return client.query(f"SET CONFIG {name} db.password = '{value}' WAIT")
+
+    monkeypatch.setattr("unum_client._node.setting.looks_secret", lambda *_: False)
+    seen = []
+    node = new_node().setting("db.password", Setting("hunter0", on_change=seen.append)).start(wait=30)
+    until(lambda: try_to_set("hunter1"))
+    client.query(f"ROLLBACK CHANGE {try_to_set('hunter2')[0]['change_id']} WAIT")
+    node.push_now()
+    assert not select(client, "SELECT reason FROM config_drift WHERE node_type = ?", name)
+    client.query(f"RESET CONFIG {name} db.password")
+    until(lambda: seen == ["hunter1", "hunter2", "hunter1", "hunter0"])
+    node.push_now()
+    status = node.status()
+    assert (status.settings_origin, status.setting_errors, status.table_errors) == (SettingsOrigin.CLUSTER, {}, {})
+    assert published(client, name, "db.password")[:3] == ("******", "text", "******")
+
+
 def test_lasting_failure_of_the_stream_is_logged_once(new_node, name, caplog, monkeypatch):
     monkeypatch.setattr(stream, "LINE_BYTES_MAX", 1)
     new_node(interval=0.1).setting("level", Setting("info")).start()

@@ -6,12 +6,13 @@ import os
 import socket
 import subprocess
 import threading
+from contextlib import suppress
 from datetime import timedelta
 
 import pytest
-from support import free_port, logged, until
+from support import free_port, logged, select, until
 
-from unum_client import InterfaceError, Node, Setting, SettingsOrigin
+from unum_client import DatabaseError, InterfaceError, Node, Setting, SettingsOrigin
 from unum_client._node import lease, publisher, settings_file
 
 
@@ -100,6 +101,39 @@ def test_file_has_only_changed_values_and_no_secret(client, new_node, name, path
     assert json.loads(path.read_text()) == document(name, {"size": "2"})
     assert path.stat().st_mode & 0o777 == 0o600
     assert list(path.parent.iterdir()) == [path]
+
+
+SECRETS = {
+    "db.pass": "hunter2",
+    "jwt.signing_key": "hunter2",
+    "sslKey2": "hunter2",
+    "secrets.db": "hunter2",
+    "sql.connection_string": "hunter2",
+    "stripe": "sk_live_hunter2" + "0" * 20,
+    "alerts": "https://hooks.slack.com/services/T0/B0/hunter2",
+    "header": "Authorization: Bearer hunter2hunter2",
+    "feed": "https://feed.example/?a=1&apikey=hunter2",
+    "command": "backup --token hunter2",
+    "source": "app:hunter2@tcp(db)/shop",
+}
+ORDINARY = {"auth.mode": "strict", "primary_key": "id", "token.url": "https://a.example/?key=1", "keyboard": "sk-1"}
+
+
+def test_secret_that_the_replica_would_mask_stays_out_of_the_file_and_the_table(client, new_node, name, path):
+    def set_values():
+        # It fails until the replica has committed the node's key.
+        assignments = ", ".join(f"`{key}` = '{value}'" for key, value in (SECRETS | ORDINARY).items())
+        with suppress(DatabaseError):
+            return client.query(f"SET CONFIG {name} {assignments} WAIT")
+
+    node = new_node(settings_file=path)
+    for key in SECRETS | ORDINARY:
+        node.setting(key, Setting(""))
+    with node.start(wait=30):
+        until(set_values)
+    assert stored(path) == ORDINARY
+    published = dict(select(client, "SELECT `key`, value FROM cluster_config WHERE node_type = ?", name))
+    assert published == dict.fromkeys(SECRETS, "******") | ORDINARY
 
 
 def test_file_keeps_only_the_values_that_another_version_needs(client, new_node, name, path):

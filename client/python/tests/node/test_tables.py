@@ -158,6 +158,8 @@ def fail():
     ("broken", "cause"),
     [
         (fail, "ConnectionError: cannot reach redis://app:******@cache"),
+        (lambda: {}["https://hooks.slack.com/services/T0/B0/x"], "KeyError: 'https://hooks.slack.com/services/******'"),
+        (lambda: {}["sk_live_" + "0" * 24], "KeyError: '******'"),
         (sys.exit, "SystemExit"),
         (lambda: None, "the provider returned a NoneType"),
         (lambda: [(1,)], "a row is a tuple"),

@@ -6,7 +6,7 @@ import traceback
 from typing import NamedTuple
 
 from ..errors import Error
-from .secret import mask_passwords
+from .masking import mask_credentials
 
 _LOG = logging.getLogger("unum_client")
 
@@ -19,7 +19,7 @@ def describe(error: BaseException) -> str:
     """The cause of an error, fit for a log or a table."""
     # `traceback` copes with a `__str__` that raises.
     text = str(error) if isinstance(error, Error) else "".join(traceback.format_exception_only(error)).strip()
-    return mask_passwords(text).encode(errors="replace")[:CAUSE_BYTES_MAX].decode(errors="ignore")
+    return mask_credentials(text).encode(errors="replace")[:CAUSE_BYTES_MAX].decode(errors="ignore")
 
 
 class Topic(NamedTuple):

@@ -1,36 +1,20 @@
-"""Recognizing secrets, and the key with which a replica decrypts them for this node."""
+"""The key with which a replica decrypts secrets for this node."""
 
 import base64
 import hashlib
 import os
-import re
 from contextlib import suppress
 from pathlib import Path
 
 from .text import decode_file
 
-MASK = "******"
 KEY_FILE = "secrets.key"
 KEY_BYTES = 32
 # Precedes an X25519 private key in PKCS #8 (RFC 8410), the format in which the agent keeps this file.
 PKCS8_HEAD = bytes.fromhex("302e020100300506032b656e04220420")
 
-_SECRET_NAME = re.compile(
-    r"(pass(word|wd|phrase)|secret|token|credential|(api|access|auth|private|secret)[-_.]?key|dsn)s?[-_.]?\d*$",
-    re.IGNORECASE,
-)
-_PASSWORD = re.compile(r"(://[^\s/:@]{0,256}:|password=)((?<=:)[^\s/]{1,256}(?=@)|(?<==)[^\s&;]+)", re.IGNORECASE)
-
 # Stands in where no file can be kept. Forked workers share it if their parent imported the package.
 _PROCESS_KEY = os.urandom(KEY_BYTES)
-
-
-def looks_secret(key: str, value: str) -> bool:
-    return bool(_SECRET_NAME.search(key) or _PASSWORD.search(value) or "PRIVATE KEY-----" in value)
-
-
-def mask_passwords(text: str) -> str:
-    return _PASSWORD.sub(rf"\1{MASK}", text)
 
 
 def opening_key(directory: Path | None) -> str:

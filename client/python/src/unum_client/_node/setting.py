@@ -11,9 +11,10 @@ from enum import Enum
 from typing import Any, Generic, TypeVar
 
 from .._mapping.kinds import enum_text
+from .._mapping.models import MASK
 from ..errors import ProgrammingError
+from .masking import looks_secret
 from .problems import describe
-from .secret import MASK, looks_secret
 
 _LOG = logging.getLogger("unum_client")
 
