@@ -9,6 +9,7 @@ from decimal import Decimal
 from enum import Enum
 
 from ._mapping.kinds import is_nested
+from ._mapping.requests import check_enum_parameter
 from .errors import ProgrammingError
 
 # Strings, quoted names and comments are matched so that the question marks in them are skipped.
@@ -17,6 +18,7 @@ _TOKEN = re.compile(
     re.DOTALL,
 )
 _ALONE_IN_LIST = re.compile(r"\bIN\s*+\(\s*+(\?)\s*+\)", re.IGNORECASE)
+_MEMBER_OF = re.compile(r"\bMEMBER\s++OF\s*+\(\s*+(\?)\s*+\)", re.IGNORECASE)
 
 # The limits of SQL's DECIMAL.
 _DIGITS_MAX = 65
@@ -24,7 +26,7 @@ _SCALE_MAX = 30
 
 
 def _literal(value: object) -> str | None:
-    # An enum is sent as in a column, even if it inherits from `bytes` or `Decimal`.
+    # An enum is never a literal, even if it inherits from `bytes` or `Decimal`.
     if isinstance(value, Enum):
         return None
     if isinstance(value, bytes | bytearray | memoryview):
@@ -48,7 +50,7 @@ def _places(sql: str) -> list[int]:
 
 
 def check_lists(sql: str, values: Sequence[object]) -> None:
-    """Refuses a collection in `IN (?)`, which would compare with its JSON text and silently match nothing."""
+    """Refuses collections that would silently match nothing: any in `IN (?)`, and ambiguous enums in `MEMBER OF`."""
     # NumPy's arrays without dimensions are scalars.
     is_list = [is_nested(type(value)) and getattr(value, "ndim", 1) != 0 for value in values]
     if not any(is_list):
@@ -57,6 +59,12 @@ def check_lists(sql: str, values: Sequence[object]) -> None:
     if any(nested and place in alone for nested, place in zip(is_list, _places(sql), strict=False)):
         remedy = "write MEMBER OF (?), or pass each item as its own value, as in IN (?, ?)"
         raise ProgrammingError(f"IN (?) does not expand a collection, which is sent as JSON text; {remedy}")
+
+    searched = {match.start(1) for match in _MEMBER_OF.finditer(sql)}
+    for value, nested, place in zip(values, is_list, _places(sql), strict=False):
+        if nested and place in searched and isinstance(value, Iterable):
+            for item in value:
+                check_enum_parameter(item)
 
 
 def inline(sql: str, parameters: Iterable[object]) -> tuple[str, list[object]]:

@@ -29,6 +29,7 @@ from unum_client import DataError, ProgrammingError
 
 Level = IntEnum("Level", {"LOW": 0, "HIGH": 1})
 Access = Flag("Access", ["READ", "WRITE"])
+Mode = IntFlag("Mode", ["READ", "WRITE"])
 Size = Enum("Size", {"SMALL": (1, 2)})
 
 NOON = datetime.fromisoformat("2026-01-31 12:00")
@@ -122,18 +123,8 @@ def test_nested_value_is_the_same_json_everywhere_and_decodes(client, publish, n
 @pytest.mark.parametrize(
     ("value", "other"),
     [
-        (Level.LOW, Level.HIGH),
-        (HTTPStatus.NOT_FOUND, HTTPStatus.OK),
-        (Access.READ | Access.WRITE, Access.READ),
-        tuple(IntFlag("Mode", ["READ", "WRITE"])),
         tuple(StrEnum("State", ["UP", "DOWN"])),
         tuple(Enum("Color", {"RED": "red", "BLUE": "blue"})),
-        tuple(Enum("Rank", {"FIRST": 1, "SECOND": 2})),
-        tuple(Enum("Ratio", {"HALF": 0.5, "ALL": 1.0}, type=float)),
-        tuple(Enum("Price", {"LOW": "0.5", "HIGH": "1.5"}, type=Decimal)),
-        tuple(Enum("Magic", {"GZIP": b"\x1f", "ZIP": b"PK"}, type=bytes)),
-        tuple(Enum("Shape", {"SQUARE": (1, 1), "WIDE": (2, 1)})),
-        tuple(Enum("Period", {"HOUR": timedelta(hours=1), "DAY": timedelta(days=1)})),
         (True, False),
         (2**64 - 1, 2**64 - 2),
         (0.1, 0.2),
@@ -167,6 +158,31 @@ def test_parameter_matches_its_value_in_a_published_or_pushed_column(client, pub
     for table in name, f"{name}_2":
         for row in rows:
             assert select(client, f"SELECT n FROM cluster_{table} WHERE v = ?", row["v"]) == [(row["n"],)], table
+
+
+@pytest.mark.parametrize(
+    ("member", "text"),
+    [
+        (Level.HIGH, "HIGH"),
+        (HTTPStatus.NOT_FOUND, "NOT_FOUND"),
+        (Access.READ | Access.WRITE, "READ|WRITE"),
+        (Mode.READ, "READ"),
+        (Enum("Rank", {"FIRST": 1}).FIRST, "FIRST"),
+        (Enum("Ratio", {"HALF": 0.5}, type=float).HALF, "HALF"),
+        (Enum("Price", {"LOW": "0.5"}, type=Decimal).LOW, "LOW"),
+        (Enum("Magic", {"ZIP": b"PK"}, type=bytes).ZIP, "ZIP"),
+        (Size.SMALL, "SMALL"),
+        (Enum("Period", {"HOUR": timedelta(hours=1)}).HOUR, "HOUR"),
+    ],
+    ids=lambda value: type(value).__name__,
+)
+def test_enum_without_a_string_value_is_stored_by_name_and_refused_as_a_parameter(client, name, store, member, text):
+    store([{"v": member}])
+    assert select(client, f"SELECT v FROM cluster_{name} WHERE v = ?", member.name) == [(text,)]
+    with pytest.raises(DataError, match=r"pass its \.name.*\.value"):
+        client.query("SELECT 0 = ?", [member])
+    with pytest.raises(DataError, match=r"pass its \.name.*\.value"):
+        client.query(f"SELECT v FROM cluster_{name} WHERE v member of( ? )", [[member]])
 
 
 @pytest.mark.parametrize(
@@ -216,10 +232,31 @@ def test_collection_is_refused_only_as_the_list_of_in(client):
     assert select(client, "SELECT 1 IN (?), JSON_LENGTH(?), ' IN (?)'", 1, [1, 2]) == [(1, 2, " IN (?)")]
 
 
-def test_nested_numbers_that_are_not_finite_are_null(publish):
-    result = publish([{"v": [math.nan, -math.inf, Decimal("NaN"), numpy.float32("inf"), pandas.NA, 0.5]}])
-    assert result.rows == [{"v": "[null,null,null,null,null,0.5]"}]
-    assert repr(result.decode(row_of(list[float]))[0].v) == "[nan, nan, nan, nan, nan, 0.5]"
+def test_nested_nan_is_null(publish):
+    result = publish([{"v": [math.nan, Decimal("NaN"), numpy.float32("nan"), pandas.NA, 0.5]}])
+    assert result.rows == [{"v": "[null,null,null,null,0.5]"}]
+    assert repr(result.decode(row_of(list[float]))[0].v) == "[nan, nan, nan, nan, 0.5]"
+
+
+@pytest.mark.parametrize("value", [[-math.inf], {math.inf: 1}, [numpy.float32("inf")], [Decimal("Infinity")]], ids=str)
+def test_nested_infinity_is_refused(client, store, value):
+    with pytest.raises(DataError, match="row 1, column v: the number is not finite"):
+        store([{"v": value}])
+    with pytest.raises(DataError, match="the number is not finite"):
+        client.query("SELECT ?", [value])
+
+
+def test_numpy_duration_is_in_seconds_whatever_its_unit(client, name, store):
+    durations = [numpy.timedelta64(500, "ms"), numpy.timedelta64(2, "m")]
+    store([{"v": value, "n": 1} for value in [*durations, numpy.timedelta64("NaT", "s")]])
+    assert select(client, f"SELECT v FROM cluster_{name} ORDER BY v") == [(None,), (0.5,), (120.0,)]
+    decoded = client.query(f"SELECT v FROM cluster_{name} WHERE v > 0 ORDER BY v").decode(row_of(numpy.timedelta64))
+    assert [row.v for row in decoded] == durations
+
+
+def test_time_of_day_is_not_dropped_for_a_date_field(client):
+    with pytest.raises(DataError, match="in column v to date"):
+        client.query("SELECT CAST(? AS DATETIME) AS v", [NOON]).decode(row_of(date))
 
 
 def test_attrs_instances_are_rows(client, new_node, name):
@@ -257,6 +294,8 @@ def test_attrs_instances_are_rows(client, new_node, name):
         (Level, Level.LOW, None, "TEXT", "LOW"),
         (Access, Access.READ | Access.WRITE, None, "TEXT", "READ|WRITE"),
         (Access, Access(0), None, "TEXT", None),
+        (Mode, Mode(8), None, "TEXT", "8"),
+        (Mode, Mode(9), None, "TEXT", "READ|8"),
         (time, time(12, 30), None, "TEXT", "12:30:00"),
         (IPv4Network, IPv4Network("10.0.0.0/8"), None, "TEXT", "10.0.0.0/8"),
     ],
@@ -277,6 +316,7 @@ def test_scalar_gets_its_column_type_and_decodes(publish, annotation, value, dec
         ([9, "a", True, numpy.arange(4).reshape(2, 2)], "TEXT", ["9", "a", "true", "[[0,1],[2,3]]"]),
         ([numpy.timedelta64(1500, "ms"), Decimal("NaN")], "DOUBLE", [1.5, None]),
         ([None], "BLOB", [None]),
+        ([b"caf\xe9".decode(errors="surrogateescape")], "BLOB", [b"caf\xe9"]),
     ],
 )
 def test_declared_type_unites_the_values_of_dicts(publish, values, declared, stored):
@@ -416,6 +456,8 @@ def cycle():
     [
         ([1], [1j], None, "complex is not supported"),
         ([1], cycle(), None, "the value contains itself, or is nested more than 128 levels deep"),
+        ("é", "caf\udce9", None, "the string is not valid Unicode"),
+        ([1], [PurePosixPath("caf\udce9")], None, "the string is not valid Unicode"),
         ({}, {1: 1, "1": 2}, None, "two keys of a dict have the same text"),
         (1, "1", None, "the value is of type str, but an earlier one of type int"),
         (1, 1j, None, "complex is not supported"),

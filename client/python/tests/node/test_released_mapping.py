@@ -46,7 +46,7 @@ NODE = [
     (int | float, 2, "DOUBLE", 2.0),
     (Any, numpy.float32(0.5), "DOUBLE", 0.5),
     (Any, Fraction(1, 4), "DOUBLE", 0.25),
-    (Any, numpy.timedelta64(5, "ns"), "BIGINT", 5),
+    (Any, numpy.timedelta64(5, "ms"), "DOUBLE", 0.005),
     (str, "[1]", "TEXT", "[1]"),
     (str, Level.LOW, "TEXT", "LOW"),
     (str, UUID(KEY), "TEXT", KEY),
@@ -78,11 +78,7 @@ NODE = [
 SENT = [
     (2**64 - 1, "BIGINT UNSIGNED", 2**64 - 1),
     (0.5, "DOUBLE", 0.5),
-    (Level.LOW, "TEXT", "LOW"),
-    (HTTPStatus.OK, "TEXT", "OK"),
     (State.UP, "TEXT", "up"),
-    (Color.BLUE, "TEXT", "BLUE"),
-    (Access.READ | Access.WRITE, "TEXT", "READ|WRITE"),
     (numpy.int8(3), "BIGINT", 3),
     (numpy.array(0.5), "DOUBLE", 0.5),
     (date(2026, 1, 31), "TEXT", "2026-01-31"),
@@ -98,6 +94,10 @@ PARAMETERS = [
     (Decimal("1E-31"), "TEXT", f"0.{'0' * 30}1"),
 ]
 PUSHED = [
+    (Level.LOW, "TEXT", "LOW"),
+    (HTTPStatus.OK, "TEXT", "OK"),
+    (Color.BLUE, "TEXT", "BLUE"),
+    (Access.READ | Access.WRITE, "TEXT", "READ|WRITE"),
     (numpy.True_, "BOOLEAN", True),
     (AWARE, "DATETIME(6)", NAIVE),
     (Decimal("1E+3"), "DOUBLE", 1000.0),

@@ -76,14 +76,45 @@ def test_dicts_give_their_columns_and_can_be_emptied(client, new_node, name):
     rows = []
     node = new_node().table(name, lambda: rows).start()
     node.push_now()
-    rows += [{"a": 1, "b": None}, {"a": 2.5, "c": "\udc80"}, {"a": float("inf")}]
+    rows += [{"a": 1, "b": None}, {"a": 2.5, "c": "é"}, {"a": float("inf")}]
     node.push_now()
-    assert select(client, f"SELECT a, c FROM cluster_{name} WHERE a < 9 ORDER BY a") == [(1.0, None), (2.5, "?")]
+    assert select(client, f"SELECT a, c FROM cluster_{name} WHERE a < 9 ORDER BY a") == [(1.0, None), (2.5, "é")]
     assert select(client, f"SELECT COUNT(*) FROM cluster_{name} WHERE a > 1e308") == [(1,)]
     rows.clear()
     node.push_now()
     assert select(client, f"SELECT COUNT(*) FROM cluster_{name}") == [(0,)]
     assert node.status().table_errors == {}
+
+
+@dataclass
+class Task:
+    n: int
+
+
+@dataclass
+class FailedTask(Task):
+    cause: str
+
+
+@pytest.mark.parametrize("wider", [FailedTask(2, "timeout"), {"n": 2, "cause": "timeout"}], ids=["subclass", "dict"])
+def test_field_that_the_first_rows_class_lacks_is_not_dropped(client, new_node, name, wider):
+    rows = [Task(1)]
+    node = new_node().table(name, lambda: rows).table(f"{name}_2", lambda: rows, row=Task).start()
+    node.push_now()
+    rows[0] = wider
+    node.push_now()
+    assert node.status().table_errors.keys() == {name}
+    assert "row 1 has the field cause, which Task lacks" in node.status().table_errors[name]
+    assert select(client, f"SELECT n FROM cluster_{name}_2") == [(2,)]
+
+
+@pytest.mark.parametrize("create", [lambda: (Job(n) for n in [1]), lambda: map(Job, [1])], ids=["generator", "map"])
+def test_consumed_iterator_does_not_empty_the_table(client, new_node, name, create):
+    rows = create()
+    node = new_node().table(name, lambda: rows).start(wait=30)
+    node.push_now()
+    assert "already consumed" in node.status().table_errors[name]
+    assert select(client, f"SELECT n, status FROM cluster_{name}") == [(1, "stale")]
 
 
 def test_table_that_starts_empty_is_quiet_and_its_predecessors_rows_are_stale(client, new_node, name, caplog):

@@ -1,6 +1,7 @@
 """Encodes a column of a node's table."""
 
 import math
+import re
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
@@ -23,6 +24,7 @@ SQL_NAMES = {
 }
 _RANGES = {INT64: range(-(2**63), 2**63), UINT64: range(2**64)}
 _NOT_FINITE = {math.inf: "Infinity", -math.inf: "-Infinity"}
+_SURROGATE = re.compile(r"[\ud800-\udfff]")
 
 
 class ColumnType(NamedTuple):
@@ -84,6 +86,16 @@ def encode_column(column: str, column_type: ColumnType, values: list[Any]) -> tu
     return column_type.data_type, values
 
 
+def check_unicode(column: str, texts: Sequence[str | None]) -> None:
+    """Refuses an unpaired surrogate, as in an undecodable file name, because UTF-8 cannot represent it."""
+    if all(map(str.isascii, filter(None, texts))):
+        return
+    for index, text in enumerate(texts):
+        if text and _SURROGATE.search(text):
+            remedy = "pass bytes, as from os.fsencode, or declare the column as BLOB with types="
+            raise _error(column, index, f"the string is not valid Unicode; {remedy}")
+
+
 def _error(column: str, index: int, cause: object) -> DataError:
     # Other users can read the message in cluster_agents, so it has the value's place instead of the value.
     return DataError(f"row {index + 1}, column {column}: {cause}")
@@ -120,8 +132,6 @@ def _converter(cls: type, column_type: ColumnType) -> Convert | None:
     """Returns None if the values need no conversion, and raises `TypeError` if there is none."""
     kind = kind_of(cls)
     target = column_type.data_type
-    if target == FLOAT64 and kinds.is_numpy(cls, "timedelta64") and column_type.is_declared:
-        return kinds.timedelta64_seconds
     if kind is kinds.DECIMAL and target == TEXT:
         return kinds.decimal_text
     may_round = target == FLOAT64 and column_type.is_declared
@@ -131,13 +141,13 @@ def _converter(cls: type, column_type: ColumnType) -> Convert | None:
         return kind.to_column
     if target in _FROM_NUMBER and (to_number := _number_converter(cls)):
         from_number = _to_rounded_double if may_round else _FROM_NUMBER[target]
-        return lambda value: from_number(to_number(value))
+        return lambda value: None if (number := to_number(value)) is None else from_number(number)
     # An annotation is not a request to parse or format a value of another type.
     if column_type.is_declared:
         if target == TEXT and kind.data_type != BYTES:
             return _formatted
         if target == BYTES and issubclass(cls, str):
-            return lambda text: kinds.to_base64(text.encode(errors="replace"))
+            return lambda text: kinds.to_base64(text.encode(errors="surrogateescape"))
         if target == TIMESTAMP and issubclass(cls, str):
             return _parsed_time
         if target == TIMESTAMP and issubclass(cls, date):

@@ -30,6 +30,8 @@ DEPTH_MAX = 128
 # JSON takes these as they are. It does not take every float.
 JSON_SCALARS = frozenset({NoneType, bool, int, str})
 
+NOT_FINITE = "the number is not finite; pass None instead of NaN or infinity"
+
 # What the conversion of a value can raise.
 VALUE_ERRORS = (TypeError, ValueError, ArithmeticError, RecursionError)
 
@@ -50,7 +52,10 @@ class Kind(NamedTuple):
 
 
 def enum_text(member: Enum) -> str:
-    return member.value if isinstance(member.value, str) else member.name
+    if isinstance(member.value, str):
+        return member.value
+    # Flags that are all unknown have no name.
+    return str(member.value) if member.value and member.name is None else member.name
 
 
 def naive_utc(moment: datetime) -> datetime:
@@ -72,12 +77,14 @@ def to_text(value: object) -> str:
 
 
 def to_plain(value: Any, depth: int = 0, *, is_in_row: bool = False) -> Any:
-    """Converts a value to the lists, dicts and scalars of JSON. NaN and the infinities become None."""
+    """Converts a value to the lists, dicts and scalars of JSON. NaN becomes None."""
     # JSON also takes subclasses of its scalars, such as an IntEnum.
     if value is None or isinstance(value, str | int):
         return value
     if isinstance(value, float):
-        return value if math.isfinite(value) else None
+        if math.isinf(value):
+            raise ValueError(NOT_FINITE)
+        return None if math.isnan(value) else value
     kind = kind_of(type(value))
     if is_in_row and kind.data_type == TIMESTAMP and isinstance(value, datetime):
         zones.check_row_time(value)
@@ -120,7 +127,9 @@ def decimal_text(value: Decimal) -> str:
 
 
 def _decimal_json(value: Decimal) -> str | None:
-    if not value.is_finite():
+    if value.is_infinite():
+        raise ValueError(NOT_FINITE)
+    if value.is_nan():
         return None
     if not _is_in_range(value):
         raise ValueError(f"{value!r} is out of range; pass None for a missing value")
@@ -150,8 +159,9 @@ def _datetime64_microseconds(value: Any) -> int | None:
     return microseconds(moment) if moment else None
 
 
-def timedelta64_seconds(value: Any) -> float:
-    return float(value / type(value)(1, "s"))
+def _timedelta64_seconds(value: Any) -> float | None:
+    seconds = float(value / type(value)(1, "s"))
+    return None if math.isnan(seconds) else seconds
 
 
 def _unchanged(value: object) -> object:
@@ -189,8 +199,8 @@ _KINDS: list[tuple[Callable[[type], bool], Kind]] = [
     (_of(str), Kind(TEXT, None, _unchanged)),
     (lambda cls: is_numpy(cls, "bool", "bool_"), Kind(BOOL, bool, bool)),
     (lambda cls: is_numpy(cls, "datetime64"), Kind(TIMESTAMP, _datetime64_microseconds, _from_datetime64)),
-    # NumPy makes it an integer, and existing tables store it as one.
-    (lambda cls: is_numpy(cls, "timedelta64"), Kind(INT64, int, timedelta64_seconds)),
+    # NumPy makes it an integer, whose unit varies.
+    (lambda cls: is_numpy(cls, "timedelta64"), Kind(FLOAT64, _timedelta64_seconds, _timedelta64_seconds)),
     (_of(numbers.Integral), Kind(INT64, int, int)),
     (_of(numbers.Real), Kind(FLOAT64, float, float)),
     (_of(bytes, bytearray, memoryview), Kind(BYTES, to_base64, to_base64)),

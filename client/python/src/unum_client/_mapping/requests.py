@@ -16,7 +16,6 @@ from ..errors import DataError
 from . import kinds, models, records, zones
 
 _ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False)
-_NOT_FINITE = "the number is not finite; pass None instead of NaN or infinity"
 
 _SQL_STRING = re.compile(r"'(?:[^'\\]|\\.)*+'", re.DOTALL)
 # The start of a column's definition in `schema=`, if its type is a number or a boolean.
@@ -49,10 +48,18 @@ def _to_parameter(value: object) -> object:
         raise TypeError(f"{cls.__name__} is not supported; {remedy}")
     if models.is_secret(cls):
         raise TypeError(f"{cls.__name__} would be sent masked; pass value.get_secret_value()")
+    check_enum_parameter(value)
     plain = _to_value(value, is_in_row=False)
-    if _is_nan(value):
-        raise ValueError(_NOT_FINITE)
+    if plain is None and kinds.kind_of(cls).data_type == kinds.FLOAT64:
+        raise ValueError(kinds.NOT_FINITE)
     return kinds.to_text(plain) if isinstance(plain, list | dict) else plain
+
+
+def check_enum_parameter(value: object) -> None:
+    """A column has either a member's name or its value, and SQL would compare a name with a number as 0."""
+    if isinstance(value, Enum) and not isinstance(value.value, str):
+        remedy = "pass its .name for a column of names, or its .value for a column of numbers or for JSON"
+        raise DataError(f"cannot send a value: a member of {type(value).__name__} is ambiguous; {remedy}")
 
 
 def _to_value(value: Any, *, is_in_row: bool) -> object:
@@ -70,18 +77,7 @@ def _to_value(value: Any, *, is_in_row: bool) -> object:
     if isinstance(value, bytes | bytearray | memoryview):
         remedy = "pass value.decode() for text, or pass value.hex() and use UNHEX in SQL"
         raise TypeError(f"{type(value).__name__} is not supported; {remedy}")
-    plain = kinds.to_plain(value, is_in_row=is_in_row)
-    if plain is None and _is_number(value) and not _is_nan(value):
-        raise ValueError(_NOT_FINITE)
-    return plain
-
-
-def _is_number(value: object) -> bool:
-    return kinds.kind_of(type(value)).data_type == kinds.FLOAT64
-
-
-def _is_nan(value: Any) -> bool:
-    return not isinstance(value, Enum | timedelta) and _is_number(value) and math.isnan(value)
+    return kinds.to_plain(value, is_in_row=is_in_row)
 
 
 def _as_mapping(row: Any) -> Mapping[str, object]:

@@ -170,8 +170,10 @@ def _to_member(cls: type[Enum], value: object) -> Enum:
     for member in members.values():
         if kinds.enum_text(member) == value:
             return member
-    if issubclass(cls, Flag) and isinstance(value, str) and members.keys() >= set(value.split("|")):
-        return functools.reduce(operator.or_, (members[name] for name in value.split("|")))
+    if issubclass(cls, Flag) and isinstance(value, str):
+        # Unknown flags are written as a number.
+        flags = (members[name] if name in members else cls(int(name, 0)) for name in value.split("|"))
+        return functools.reduce(operator.or_, flags)
     try:
         return cls(value)
     except ValueError:
@@ -183,6 +185,8 @@ def _to_member(cls: type[Enum], value: object) -> Enum:
 def _from_number(cls: Any, value: float | Decimal) -> object:
     if cls is timedelta:
         return timedelta(seconds=float(value))
+    if kinds.is_numpy(cls, "timedelta64"):
+        return cls(timedelta(seconds=float(value)))
     kind = kinds.find_kind(cls)
     if kind is kinds.DECIMAL:
         # The shortest digits of a double are those of the `Decimal` that it was stored from.
@@ -213,7 +217,7 @@ def _from_text(cls: Any, value: str, place: _Place) -> object:
 
 def _from_other(cls: Any, value: object) -> object:
     if isinstance(value, datetime):
-        if cls is date:
+        if cls is date and value.time() == time():
             return value.date()
         if cls is str:
             return value.replace(tzinfo=UTC).isoformat()

@@ -11,7 +11,8 @@ from itertools import chain, islice
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from .._mapping.columns import ColumnType, declared_type, encode_column, field_type
+from .._mapping.columns import ColumnType, check_unicode, declared_type, encode_column, field_type
+from .._mapping.kinds import TEXT
 from .._mapping.models import is_model
 from .._mapping.records import is_record, published_annotations, values_of
 from ..errors import DataError, ProgrammingError
@@ -31,7 +32,8 @@ ROW_JSON_BYTES_MAX = 6 * (64 << 10)
 
 
 def to_json(value: object) -> bytes:
-    # An unpaired surrogate, as in an undecodable file name, would make the whole push invalid.
+    # An unpaired surrogate, as in an undecodable file name, would make the whole push invalid. The program's own
+    # tables have none.
     return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="replace")
 
 
@@ -72,6 +74,10 @@ class Table:
             declaration.check_types({column: declared.data_type for column, declared in self._declared.items()})
         # None while the rows must show the columns.
         self._fixed: Mapping[str, ColumnType] | None = None
+        # The class of the first row, if that gave the columns.
+        self._guessed: type | None = None
+        self._is_built_in = bool(columns)
+        self._last_iterator: object = None
         if columns:
             self._fixed = {column: ColumnType(data_type) for column, data_type in columns.items()}
         elif row := row or _annotated_row(provider):
@@ -89,10 +95,15 @@ class Table:
         rows = self._rows()
         if self._fixed is None and rows and is_record(type(rows[0])):
             self._fixed = self._columns_of(type(rows[0]))
+            self._guessed = type(rows[0])
+        if self._guessed and self._fixed:
+            _check_no_further_fields(rows, self._guessed, self._fixed)
         rows = _readable(rows)
         types, columns = {}, []
         for name, column_type in (self._fixed or self._columns_in(rows)).items():
             data_type, values = encode_column(name, column_type, _values(rows, name))
+            if data_type == TEXT and not self._is_built_in:
+                check_unicode(name, values)
             if data_type := data_type or self._last.get(name):
                 types[name] = data_type
                 columns.append(values)
@@ -128,6 +139,12 @@ class Table:
         rows = list(islice(result, TABLE_ROWS_MAX + 1))
         if len(rows) > TABLE_ROWS_MAX:
             raise DataError(f"the provider returned over {TABLE_ROWS_MAX:,} rows; return fewer")
+
+        # Other iterators, such as a database's cursor, can be filled again.
+        if isinstance(result, Iterator) and type(result).__module__ in ("builtins", "itertools"):
+            if result is self._last_iterator and not rows:
+                raise DataError("the provider returned an iterator that was already consumed; return a list")
+            self._last_iterator = result
         return rows
 
     def _columns_of(self, row: type) -> Mapping[str, ColumnType] | None:
@@ -142,6 +159,22 @@ class Table:
         columns = dict.fromkeys(chain.from_iterable(rows), ColumnType()) | self._declared
         check_columns(columns)
         return columns
+
+
+def _check_no_further_fields(rows: Sequence[Any], guessed: type, columns: Mapping[str, ColumnType]) -> None:
+    checked = {guessed}
+    for number, row in enumerate(rows, 1):
+        if type(row) in checked:
+            continue
+        fields: Iterable[str] = ()
+        if isinstance(row, Mapping):
+            fields = row
+        elif is_record(type(row)):
+            fields = published_annotations(type(row)) or ()
+            checked.add(type(row))
+        if further := [name for name in fields if name not in columns]:
+            cause = f"row {number} has the field {further[0]}, which {guessed.__name__} lacks"
+            raise DataError(f"{cause}; choose the columns with row=, or return only dicts")
 
 
 def _readable(rows: list[Any]) -> list[Any]:
