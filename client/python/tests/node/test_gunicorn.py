@@ -12,6 +12,8 @@ from http.client import HTTPConnection
 import pytest
 from support import FULL, PACKAGE, assert_nobody_is_paged, python, sample, select, statuses, total, until
 
+from unum_client import OperationalError
+
 EXAMPLES = PACKAGE / "examples"
 WORKERS = 2
 
@@ -67,7 +69,9 @@ def test_recycled_workers_keep_the_settings_and_do_not_pile_up(client, name, gun
         assert len(select(client, "SELECT id FROM cluster_node_infos WHERE node_type = ?", name)) == WORKERS
 
         client.query(f"SET CONFIG {name} greeting = 'Hi' WAIT")
-        client.query(f"SET CONFIG {name} greeting = '{'o' * 21}' WAIT")
+        with pytest.raises(OperationalError) as failed:
+            client.query(f"SET CONFIG {name} greeting = '{'o' * 21}' WAIT")
+        assert failed.value.diagnostic.code == "change_failed"
         while len(booted(master)) < WORKERS + restarts:
             assert greet(master) == "Hi, ann"
         until(lambda: len(statuses(client, name)) == WORKERS)

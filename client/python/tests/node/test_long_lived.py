@@ -5,7 +5,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import until
+from support import select, until
 
 from unum_client import Client, OperationalError, Setting
 
@@ -24,10 +24,13 @@ def test_client_uses_a_reissued_certificate(endpoint, certs, tmp_path, monkeypat
     use(client, "SELECT id FROM nodes")
 
 
-def test_wait_beyond_the_timeout_returns_pending(endpoint, certs, new_node, name):
+def test_wait_beyond_the_timeout_ends_as_pending(endpoint, certs, new_node, name):
     new_node().setting("level", Setting("info")).start(wait=30).stop()
     client = Client(endpoint, certs=certs, timeout=2, retry_for=0)
-    assert [row["state"] for row in client.query(f"SET CONFIG {name} level = 'debug' WAIT 4s")] == ["pending"]
+    with pytest.raises(OperationalError) as expired:
+        client.query(f"SET CONFIG {name} level = 'debug' WAIT 4s")
+    assert (expired.value.status, expired.value.diagnostic.code) == (409, "change_pending")
+    assert select(client, "SELECT state FROM config_change_nodes WHERE node_type = ?", name) == [("pending",)]
 
 
 def test_watch_over_tls_ends_when_another_thread_closes_it(client):

@@ -234,7 +234,9 @@ def test_secret_is_masked_and_survives_a_restart(client, new_node, name, certs, 
     node, secret = start()
     until(lambda: try_to_set("hunter2"))
     assert secret.get() == "hunter2"
-    client.query(f"SET CONFIG {name} signing = 'hunter_bad' WAIT")
+    with pytest.raises(OperationalError) as failed:
+        client.query(f"SET CONFIG {name} signing = 'hunter_bad' WAIT")
+    assert failed.value.diagnostic.code == "change_failed" and "hunter" not in str(failed.value)
     assert secret.get() == "hunter2"
     for table in "cluster_config", "config_change_nodes":
         assert "hunter" not in repr(select(client, f"SELECT * FROM {table} WHERE node_type = ?", name))
