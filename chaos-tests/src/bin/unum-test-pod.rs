@@ -16,7 +16,7 @@ fn main() -> anyhow::Result<()> {
     let (pay, api_key) = (Setting::new(true), Setting::new(String::new()).secret());
     let mut builder = Node::builder(endpoints.split(','), node_type, id)
         .interval(Duration::from_millis(500))
-        .remove_on_stop(true)
+        .remove_on_stop()
         .setting("pay", pay.clone())
         .setting("api_key", api_key.clone());
     if let [certs] = certs {

@@ -1,14 +1,14 @@
 //! The guard's verdicts on scripted databases. Its unit tests cover the thresholds.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use futures::future::try_join_all;
 use tokio::sync::watch;
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::Cluster;
-use unum_chaos_tests::harness::query::first;
+use unum_chaos_tests::harness::query::{self, first};
 use unum_chaos_tests::harness::rollouts::{sample_quickly, until_rows, until_sampled, until_state};
-use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, config_table};
+use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, ReportDetails, config_table};
 use unum_client::{Client, NodeDescription, NodeKey, Value};
 
 use crate::analysis::table;
@@ -24,6 +24,8 @@ struct Server {
     is_up: bool,
     /// Its reply to a change.
     outcome: ConfigOutcome,
+    warning: Option<&'static str>,
+    started_at_us: i64,
     mode: String,
     requests_per_s: f64,
     errors_per_s: f64,
@@ -38,6 +40,8 @@ fn server(id: &'static str) -> Shared {
         has_joined: true,
         is_up: true,
         outcome: ConfigOutcome::Applied,
+        warning: None,
+        started_at_us: 0,
         mode: "initial".to_owned(),
         requests_per_s: 1000.0,
         errors_per_s: 0.0,
@@ -45,17 +49,22 @@ fn server(id: &'static str) -> Shared {
     })
 }
 
+fn now_us() -> i64 {
+    UNIX_EPOCH.elapsed().unwrap().as_micros().try_into().unwrap()
+}
+
 /// Returns only on an error.
 async fn publish(client: &Client, shared: &Shared) -> anyhow::Result<()> {
     let id = shared.subscribe().wait_for(|server| server.has_joined).await?.id;
     let (role, handled) = (if id.starts_with('s') { "replica" } else { "source" }, shared.clone());
     let mut publisher = client.publisher(NodeDescription::new(NodeKey::parse("app", id)?));
-    let _subscription = publisher.on_config(move |request| {
-        let outcome = handled.borrow().outcome.clone();
+    let _subscription = publisher.on_config_updates(move |updates| {
+        let (outcome, mut details) = (handled.borrow().outcome.clone(), ReportDetails::default());
+        details.warning = handled.borrow().warning.map(str::to_owned);
         if outcome == ConfigOutcome::Applied {
-            handled.send_modify(|server| server.mode = request.value);
+            handled.send_modify(|server| server.mode.clone_from(&updates[0].request.value));
         }
-        async move { outcome }
+        async move { vec![(outcome, details)] }
     });
     let (mut polled, mut requests, mut errors, mut answered_at_us) = (Instant::now(), 0.0_f64, 0.0_f64, 0_i64);
     loop {
@@ -64,7 +73,7 @@ async fn publish(client: &Client, shared: &Shared) -> anyhow::Result<()> {
         requests += server.requests_per_s * elapsed_s;
         errors += server.errors_per_s * elapsed_s;
         if server.is_up {
-            answered_at_us = SystemTime::now().duration_since(UNIX_EPOCH)?.as_micros().try_into()?;
+            answered_at_us = now_us();
         }
         let counter = |name: &str, number: f64| -> Vec<(&'static str, Value)> {
             vec![("name", name.into()), ("metric", name.into()), ("kind", "counter".into()), ("number", number.into())]
@@ -85,6 +94,7 @@ async fn publish(client: &Client, shared: &Shared) -> anyhow::Result<()> {
         let tables = vec![
             config_table([ConfigEntry::new("mode", &server.mode, ConfigType::Text)])?,
             table("replication", vec![vec![("role", role.into())]])?,
+            table("node_info", vec![vec![("started_at", Value::Timestamp(server.started_at_us))]])?,
             table("status", status)?,
             table("sources", vec![source])?,
         ];
@@ -201,6 +211,57 @@ async fn failed_restart_and_lost_primary_pause_the_rollout() -> anyhow::Result<(
         reaches(client, id, "paused at stage 2: app/p1: setting mode failed").await?;
         client.query(&format!("RESUME CHANGE {id} FORCE")).await?;
         reaches(client, id, "completed").await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn untested_start_holds_the_rollout_until_the_canary_has_restarted() -> anyhow::Result<()> {
+    let [standby, primary] = ["s1", "p1"].map(server);
+    for shared in [&standby, &primary] {
+        shared.send_modify(|server| server.warning = Some("the next start is untested, because the server is remote"));
+    }
+    with_servers(&[&standby, &primary], async |client: &Client| {
+        let id = start(client, "a", "BAKE 1s").await?;
+        reaches(client, id, "untested at stage 1: app/s1: the next start with mode is untested").await?;
+        assert_eq!(primary.borrow().mode, "initial");
+        standby.send_modify(|server| server.started_at_us = now_us());
+        reaches(client, id, "completed").await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn value_that_a_restart_undoes_is_sent_again_unless_it_was_replaced_or_restarts_follow_it() -> anyhow::Result<()> {
+    const STATE: &str = "SELECT CONCAT(state, ' ', attempts) FROM config_change_nodes ORDER BY change_id DESC LIMIT 1";
+    const MODE: &str = "SELECT value FROM cluster_config WHERE `key` = 'mode'";
+    let primary = server("p1");
+    primary.send_modify(|server| server.warning = Some("the value will be lost when the database restarts: no file"));
+    let restart = || {
+        primary.send_modify(|server| {
+            server.started_at_us = now_us().max(server.started_at_us + 3_000_000);
+            server.mode = "initial".to_owned();
+        });
+    };
+    with_servers(&[&primary], async |client: &Client| {
+        client.query("SET CONFIG app mode = 'a' WAIT 30s").await?;
+        for state in ["applied 1", "applied 2", "applied 3"] {
+            query::reaches(client, STATE, &[state]).await?;
+            query::reaches(client, MODE, &["a"]).await?;
+            restart();
+        }
+        query::reaches(client, STATE, &["rejected 3"]).await?;
+
+        client.query("SET CONFIG app mode = 'b' WAIT 30s").await?;
+        query::reaches(client, MODE, &["b"]).await?;
+        primary.send_modify(|server| server.mode = "by hand".to_owned());
+        query::reaches(client, MODE, &["by hand"]).await?;
+        restart();
+        query::reaches(client, MODE, &["initial"]).await?;
+        tokio::time::sleep(4 * PUSH_INTERVAL).await;
+        query::reaches(client, STATE, &["applied 1"]).await
     })
     .await
 }

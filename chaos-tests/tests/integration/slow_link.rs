@@ -1,4 +1,4 @@
-//! Tests of Raft snapshot transfer over a low-bandwidth link with interruptions.
+//! Tests of replication over a low-bandwidth link.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,6 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use unum_chaos_tests::counter::{counter_with, publisher, read_counter};
 use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, binary, free_address, run, until};
 use unum_chaos_tests::harness::proxy;
+use unum_chaos_tests::harness::query::first;
 
 /// The throttling interval: the link carries `TURN_BYTES` per `TURN`. At this rate, the transfer runs for at least 3 s
 /// before the link breaks. The sender keeps its snapshot for resumption only if the transfer lasted 2 s, so a shorter
@@ -124,4 +125,37 @@ async fn an_interrupted_snapshot_transfer_resumes() -> anyhow::Result<()> {
     assert!(carried > bytes, "the snapshot bypassed the proxy: {carried} of {bytes} bytes");
     assert!(carried < bytes * 14 / 10, "the transfer restarted: {carried} bytes for {bytes}");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn slow_follower_does_not_hold_back_the_leaders_log() -> anyhow::Result<()> {
+    const KEPT_BYTES: u64 = 2 * 1024 * 1024;
+    const PUSHES: i64 = 900;
+    let config = format!("[raft]\nraft_log_bytes_kept = {KEPT_BYTES}\nraft_snapshot_log_bytes = {KEPT_BYTES}\n");
+    let mut cluster = Cluster::prepare(3, &config)?;
+    let mut peers = cluster.peers();
+    peers[2] = link(peers[2].clone(), Arc::new(AtomicU64::new(u64::MAX)), Arc::default()).await?;
+    cluster.route_peers_through(&peers);
+    cluster.start_all().await?;
+    cluster.make_leader(1).await?;
+
+    let client = cluster.client(1)?;
+    let (mut pushing, mut largest) = (publisher(&client, "a"), 0_u64);
+    // This is about four times what the link carries.
+    let mut turns = tokio::time::interval(TURN);
+    for value in 1..=PUSHES {
+        turns.tick().await;
+        pushing.push_whole(counter_with(value, NODE_BYTES)).await?;
+        if value > 100 && value % 10 == 0 {
+            let sql = "SELECT log_bytes FROM cluster_raft_status WHERE node_id = '1'";
+            largest = largest.max(first(&client, sql, "log_bytes").await?);
+        }
+    }
+    // The bound is twice `KEPT_BYTES`. The rest is for the writes during a snapshot and a purge.
+    assert!((KEPT_BYTES..6 * KEPT_BYTES).contains(&largest), "the leader's log reached {largest} bytes");
+
+    let follower = cluster.client(3)?;
+    let has_all = async || read_counter(&follower, "a").await.ok().filter(|value| *value == PUSHES);
+    until("the follower has caught up", has_all).await.map(drop)
 }

@@ -26,7 +26,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .table("routes", move || [Route { path: "/", requests: counted.load(Ordering::Relaxed) }]) // +
         .setting("page.size", size.clone()); // +
     let node = if let Ok(dir) = env::var("UNUM_CERTS") { node.certs(dir) } else { node }; // +
-    let _node = node.start()?; // +
+    let _node = tokio::task::spawn_blocking(|| node.start()).await??; // +
 
     let page = move || async move {
         requests.fetch_add(1, Ordering::Relaxed);

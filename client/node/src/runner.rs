@@ -250,7 +250,11 @@ impl Runner {
             self.join().await?;
         }
         let pushed = self.push_tables(tables::provider_timeout(self.options.interval)).await?;
-        let Connection { publisher, subscription, .. } = &mut self.connection;
+        let Connection { publisher, subscription, initial, .. } = &mut self.connection;
+        // Only a read tells which secrets are missing.
+        if initial.is_none() && subscription.is_none() && !self.settings.is_empty() {
+            self.settings.load(publisher, initial, &self.shared).await;
+        }
         self.settings.resume(&self.shared);
         if self.shared.take_resubscription() || subscription.is_none() {
             *subscription = self.settings.subscribe(publisher, &self.shared);

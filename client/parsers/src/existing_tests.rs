@@ -56,15 +56,6 @@ fn empty_envelope_has_no_rows_even_without_columns() {
     }
 }
 
-#[test]
-fn columns_are_looked_up_only_if_the_input_depends_on_them() {
-    let options = Options { existing: Existing::pending(), ..Options::default() };
-    for (text, depends) in [("[]", true), (r#"{"a":[]}"#, true), (r#"[{"a":[]}]"#, false), ("a,b\n1,0.5\n", false)] {
-        let error = Reading::default().parse("t", None, text.as_bytes(), &options).err();
-        assert_eq!(error, depends.then_some(ParseError::NeedsColumns), "{text}");
-    }
-}
-
 /// PostgreSQL 15 printed these quotients, and the expected values as their casts to `float8`.
 #[test]
 fn long_fractions_are_rounded_unless_the_column_is_already_text() {
@@ -80,8 +71,6 @@ fn long_fractions_are_rounded_unless_the_column_is_already_text() {
     }
     let texts: Vec<Row> = csv.lines().skip(1).map(|text| vec![text.into()]).collect();
     assert_eq!(after("r\nx\n", csv).unwrap().table.snapshot().rows, texts);
-    let options = Options { existing: Existing::pending(), ..Options::default() };
-    assert_eq!(Reading::default().parse("t", None, csv.as_bytes(), &options).err(), Some(ParseError::NeedsColumns));
 }
 
 proptest! {

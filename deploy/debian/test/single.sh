@@ -34,6 +34,10 @@ on 1 'ls /usr/share/man/man1/{unum,unum-agent,unumd,unumd-serve}.1.gz /usr/share
     . /usr/share/bash-completion/completions/unum'
 
 step "add three databases"
+on 1 'sudo systemctl start unumd'
+eventually on 1 'sudo unum status'
+attempt 1 1 'unum sql -e "SELECT 1"'
+printed 'sudo adduser dba unum-users'
 follow 1 README.md "Monitor a database" 1
 did_not_print warning
 restarts=$(grep -o 'sudo systemctl restart .*' "$WORK/output")

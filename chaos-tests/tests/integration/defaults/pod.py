@@ -12,7 +12,7 @@ node = Node(endpoints, node_type, node_id, interval=0.5, certs=certs[0] if certs
 node.setting("pay", pay).setting("api_key", api_key).start()
 printed = None
 while True:
-    line = f"{node.wait_for_settings(timeout=0).name.lower()} {str(pay.value).lower()} {api_key.value}"
+    line = f"{node.wait_for_settings(timeout=0).name.lower()} {str(pay.get()).lower()} {api_key.get()}"
     if line != printed:
         print(printed := line, flush=True)
     if "ONCE" in os.environ:

@@ -39,7 +39,7 @@ impl SettingsFile {
         let of_systemd = || std::env::split_paths(&variable("STATE_DIRECTORY")?).next();
         let directory = variable("UNUM_STATE_DIR").map(PathBuf::from).or_else(of_systemd)?;
 
-        let mut endpoints = endpoints.to_vec();
+        let mut endpoints: Vec<_> = endpoints.iter().map(|endpoint| endpoint.trim()).collect();
         endpoints.sort();
         let hash: String = Sha256::digest(endpoints.join("\n"))[..8].iter().map(|byte| format!("{byte:02x}")).collect();
         Some(directory.join(format!("unum-settings-{node_type}-{hash}.json")))

@@ -134,6 +134,9 @@ class Stream:
                 read_revision = self._apply_read(task)
                 continue
             if task is not known:
+                # Only a read tells which secrets are missing.
+                if known is None and not read_revision:
+                    read_revision = self._apply_read(Read(task.key))
                 known = task
                 # A slow read can be newer than the first push, and a lagging replica must not undo it.
                 self._revision = max(task.revision, read_revision)
