@@ -318,7 +318,7 @@ async fn adding_valkey_requires_only_one_setup_script() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
-async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_account() -> Result<()> {
+async fn admin_prints_the_line_that_keeps_a_redis_account_if_it_cannot_save_it() -> Result<()> {
     for name in ["redis.conf", "users.acl"] {
         let Some(mut database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
         let path = database.path(name);
@@ -327,13 +327,12 @@ async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_accou
         std::fs::write(&path, before)?;
         database.kill()?;
         database.serve(&options).await?;
-        database.query("ACL SETUSER temporary on nopass")?;
+        std::fs::remove_file(&path)?;
 
         let host = Host::start().await?;
         let added = host.run(&format!("database add redis://127.0.0.1:{} --admin default", database.port), "hush")?;
-        assert_eq!(std::fs::read_to_string(&path)?, before);
-        ensure!(added.code == Some(0) && added.stderr.contains("lost when the server restarts"), "{added:?}");
-        assert_eq!(added.stderr.contains(&path), name == "users.acl", "{added:?}");
+        ensure!(added.code == Some(0) && added.stderr.contains("cannot save the account"), "{added:?}");
+        assert!(added.stderr.contains(&path), "{added:?}");
         let line = added.stderr.lines().map(str::trim).find(|line| line.starts_with("user unum ")).unwrap();
 
         std::fs::write(&path, format!("{before}{line}\n"))?;
@@ -346,8 +345,8 @@ async fn admin_leaves_redis_files_alone_and_prints_the_line_that_keeps_the_accou
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
-async fn configure_saves_only_the_redis_account() -> Result<()> {
-    for name in ["redis.conf", "users.acl"] {
+async fn admin_saves_only_the_redis_account() -> Result<()> {
+    for (name, flag) in [("redis.conf", ""), ("users.acl", " --configure")] {
         let Some(mut database) = Database::start_current(Kind::Redis, &[]).await? else { return Ok(()) };
         let path = database.path(name);
         let options = if name == "users.acl" { vec!["--aclfile", path.as_str()] } else { Vec::new() };
@@ -360,7 +359,7 @@ async fn configure_saves_only_the_redis_account() -> Result<()> {
         database.query("ACL SETUSER temporary on nopass")?;
 
         let host = Host::start().await?;
-        let add = format!("database add redis://127.0.0.1:{} --admin default --configure", database.port);
+        let add = format!("database add redis://127.0.0.1:{} --admin default{flag}", database.port);
         let added = host.run(&add, "hush")?;
         ensure!(added.code == Some(0) && added.stderr.contains(&format!("{name}: saved the user unum")), "{added:?}");
         let after = std::fs::read_to_string(&path)?;

@@ -177,6 +177,10 @@ async fn session_has_the_grants_of_its_user_until_logout_or_an_account_change() 
     let logout = ann.send("DELETE /v1/session", "")?;
     assert!(logout.status == 204 && cookie.starts_with(&logout.cookie()?) && logout.head.contains("=; Max-Age=0;"));
     assert_eq!([ann.status(WHO)?, bearer.status(WHO)?, other_browser.status(WHO)?], [401, 401, 200]);
+    until("the logout reaches replica 2", async || (second.status(WHO).ok()? == 401).then_some(())).await?;
+    let second = console_client(&cluster.member(2).http_addr)
+        .with("Cookie", &console.send("POST /v1/session", LOGIN)?.cookie()?);
+    assert_eq!(second.status(WHO)?, 200);
 
     let root = cluster.client(1)?;
     root.query("ALTER USER ann IDENTIFIED BY 'correct horse'").await?;

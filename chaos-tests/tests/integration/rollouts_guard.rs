@@ -234,7 +234,8 @@ async fn untested_start_holds_the_rollout_until_the_canary_has_restarted() -> an
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
-async fn value_that_a_restart_undoes_is_sent_again_unless_it_was_replaced_or_restarts_follow_it() -> anyhow::Result<()> {
+async fn value_that_a_restart_undoes_is_sent_again_unless_it_was_replaced_or_restarts_follow_it() -> anyhow::Result<()>
+{
     const STATE: &str = "SELECT CONCAT(state, ' ', attempts) FROM config_change_nodes ORDER BY change_id DESC LIMIT 1";
     const MODE: &str = "SELECT value FROM cluster_config WHERE `key` = 'mode'";
     let primary = server("p1");

@@ -43,7 +43,8 @@ impl Entry {
 
 pub(super) fn read(text: &str, schema: Option<&Columns>, options: &Options, sheet: &mut Sheet) -> Result<(), Invalid> {
     // The log has no such fields, so a schema need not declare them.
-    let allows = |name: &str| schema.is_none_or(|schema| schema.columns.iter().any(|column| column.name.as_str() == name));
+    let allows =
+        |name: &str| schema.is_none_or(|schema| schema.columns.iter().any(|column| column.name.as_str() == name));
     let (joins_backoffs, marks_cut) = (allows("backoff_detail"), allows("cut"));
     let mut add = |entry: Entry, time: Option<&str>, database: Option<&str>| {
         let line = entry.line;

@@ -243,6 +243,7 @@ impl Transition<'_> {
             Kind::DropCollector(drop) => self.drop_collector(drop)?,
             Kind::SetTableKeys(set) => self.set_table_keys(set)?,
             Kind::ReserveTable(reserve) => self.reserve_table(&reserve)?,
+            Kind::EndSession(_) => {}
             // These are idempotent, so their change keys would only evict useful ones.
             Kind::RemoveAbandoned(node) => return self.remove_abandoned(&node).map(|()| Changed::Made),
             Kind::SetPace(percent) => return self.set_pace(percent).map(|()| Changed::Made),

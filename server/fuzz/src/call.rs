@@ -15,7 +15,7 @@ use crate::pieces::{joined, pieces};
 use crate::served::{self, CLUSTER};
 
 /// The gRPC methods to fuzz. The number at the start of an input selects one.
-const METHODS: [&str; 32] = [
+const METHODS: [&str; 33] = [
     "Query/Execute",
     "Ingest/Publish",
     "Ingest/Register",
@@ -48,6 +48,7 @@ const METHODS: [&str; 32] = [
     "Sessions/WatchKills",
     "Sessions/ReportKill",
     "Collectors/Watch",
+    "Tables/Describe",
 ];
 
 /// Timeout for the first response, since some calls block indefinitely.

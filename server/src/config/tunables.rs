@@ -34,7 +34,7 @@ pub(crate) struct Tunables {
 }
 
 impl Tunables {
-    pub(super) fn new(file: &File) -> Self {
+    pub(crate) fn new(file: &File) -> Self {
         Self {
             disk_reserve_bytes: Tunable::new(file.storage.disk_reserve_bytes),
             disk_spare_bytes: Tunable::new(file.storage.disk_spare_bytes),

@@ -43,7 +43,7 @@ case_reports_and_exports_are_private() {
     umask 022
     unum report -o report.html
     mkdir exported
-    unum history export --partial exported
+    unum history export exported
     prints 600 sh -c 'find report.html exported -type f -printf "%m\n" | sort -u'
 }
 
@@ -62,7 +62,7 @@ case_exclusion_does_not_undo_an_earlier_one() {
 case_replica_does_not_serve_another_cluster_than_it_joins() {
     serve $SPARE other --single
     stop
-    refuses 'belongs to another cluster' timeout 20 unumd serve --id 1 --data-dir other --listen 127.0.0.1:$SPARE \
+    refuses 'error: the data directory belongs to another cluster' timeout 20 unumd serve --id 1 --data-dir other --listen 127.0.0.1:$SPARE \
         --http-listen 127.0.0.1:0 --join "$UNUM_ENDPOINTS"
 }
 

@@ -5,7 +5,7 @@
 . "${BASH_SOURCE%/*}/common.sh"
 
 # The capability lets the user reach the binaries, and does not affect the owner of a socket.
-as() { setpriv --reuid "$1" --regid "$1" --clear-groups --{inh,ambient}-caps +dac_read_search env HOME=/ "${@:2}"; }
+as() { setpriv --reuid "$1" --regid "$1" --clear-groups --{inh,ambient}-caps=+dac_read_search env HOME=/ "${@:2}"; }
 by_grpc() { as "$1" unum sql --endpoints "127.0.0.1:$2" -e 'SELECT 1'; }
 by_http() { as "$1" curl --silent --fail-with-body "http://127.0.0.1:$(($2 + 1))/v1/query" -d 'SELECT 1'; }
 by_mysql() { as "$1" mariadb --no-defaults --host 127.0.0.1 --port $(($2 + 6)) -e 'SELECT 1'; }

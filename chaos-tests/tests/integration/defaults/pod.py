@@ -1,4 +1,4 @@
-"""Behaves like unum-test-pod."""
+"""Behaves like unum-test-pod, on the HTTP port that follows the given one."""
 
 import os
 import sys
@@ -6,7 +6,9 @@ import time
 
 from unum_client import Node, Setting
 
-endpoints, node_type, node_id, *certs = sys.argv[1:]
+grpc, node_type, node_id, *certs = sys.argv[1:]
+host, port = grpc.split(":")
+endpoints = f"{host}:{int(port) + 1}"
 pay, api_key = Setting(True), Setting("", secret=True)
 node = Node(endpoints, node_type, node_id, interval=0.5, certs=certs[0] if certs else None, remove_on_stop=True)
 node.setting("pay", pay).setting("api_key", api_key).start()

@@ -31,7 +31,7 @@ case_new_log_needs_a_retention() {
 }
 
 case_watch_keeps_its_position_and_waits_for_whole_lines() {
-    watch() { exec unum push --node-type app --id w --table watched --file w.csv --append --keep quota --watch; }
+    watch() { exec unum push --node-type app --id w --table watched --file w.csv --append --keep 30d --watch; }
     local query='SELECT n FROM cluster_watched ORDER BY n'
     printf 'n\n1\n2\n3' >w.csv
     watch &

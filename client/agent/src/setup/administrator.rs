@@ -283,11 +283,20 @@ impl Administrator {
                 note(format!("warning: {why}"))?;
             }
         }
-        // `--configure` saves any Redis account but the default one.
-        if self.may_configure && !self.target.is_anonymous(&self.target.user) {
-            return Ok(());
+        let user = &self.target.user;
+        let Some(advice) = admin.how_to_persist(user).await else { return Ok(()) };
+        // Only Redis must be told to save an account, and its default one is not saved.
+        if !self.target.is_anonymous(user) {
+            // `--configure` saves it later, and fails if it cannot.
+            if self.may_configure {
+                return Ok(());
+            }
+            match self.call(access.timeout, admin.configure(user)).await {
+                Ok(saved) => return saved.changes.into_iter().try_for_each(note),
+                Err(why) => return note(format!("warning: cannot save the account: {why}")),
+            }
         }
-        admin.how_to_persist(&self.target.user).await.map_or(Ok(()), |advice| note(format!("warning: {advice}")))
+        note(format!("warning: {advice}"))
     }
 
     fn own_login(&self, access: &Access) -> Result<Box<dyn Accounts>, String> {

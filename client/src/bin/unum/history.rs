@@ -1,7 +1,7 @@
 //! `unum history export`: copies the history to a directory or an S3 bucket as Parquet files.
 
 use std::collections::BTreeSet;
-use std::fs::{DirBuilder, File};
+use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 

@@ -140,13 +140,17 @@ async fn keep_pushing(
 ) -> Result<(), Error> {
     // Whether the rows have yet to be stored. Only such a push is printed.
     let mut is_new = true;
+    // Whether the cluster has refused them, so that a corrected file may take their place.
+    let mut is_refused = false;
     let mut due = Instant::now();
     // Why the file's present contents cannot be pushed.
     let mut failure: Option<String> = None;
     loop {
         if due <= Instant::now() {
             let unread = failure.as_deref().filter(|_| !is_new);
-            match push(input, &rows, unread, publisher).await {
+            let pushed = push(input, &rows, unread, publisher).await;
+            is_refused = matches!(pushed, Err(Error::Refused(_)));
+            match pushed {
                 Ok(ack) => {
                     let (count, revision) = (row_count(&rows), ack.revision);
                     if std::mem::take(&mut is_new) {
@@ -163,7 +167,7 @@ async fn keep_pushing(
         }
 
         tokio::time::sleep(WATCH_INTERVAL).await;
-        if is_new && input.log().is_some() {
+        if is_new && !is_refused && input.log().is_some() {
             // Later rows stay in the file until these are stored.
             continue;
         }

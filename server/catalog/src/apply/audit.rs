@@ -4,9 +4,7 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{
-    DataType, Kept, NodeKey, REPLICA_TYPE, TableName, TableSchema, TableSnapshot, Value,
-};
+use unum_proto::model::{DataType, Kept, NodeKey, REPLICA_TYPE, TableName, TableSchema, TableSnapshot, Value};
 use unum_proto::stored::AuditEntry;
 
 use super::Transition;

@@ -63,7 +63,7 @@ pub(super) fn of_change(change: &ChangeKind) -> FeatureLevel {
         | ChangeKind::SetTableKeys(_)
         | ChangeKind::ReserveTable(_)
         | ChangeKind::SetPace(_) => FeatureLevel::V5,
-        ChangeKind::DeclareTypes(_) => FeatureLevel::V6,
+        ChangeKind::DeclareTypes(_) | ChangeKind::EndSession(_) => FeatureLevel::V6,
     }
 }
 

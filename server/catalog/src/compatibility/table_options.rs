@@ -5,7 +5,7 @@ use unum_proto::model::{
 };
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::history_step::Kind as Step;
-use unum_proto::stored::{DeclareTypes, ReserveTable, SetTableKeys, TableKeys};
+use unum_proto::stored::{DeclareTypes, EndSession, ReserveTable, SetTableKeys, TableKeys};
 
 use super::recorder::{Recorder, Workload, node, table};
 use crate::change::CatalogChange;
@@ -19,6 +19,7 @@ fn declared_types(log: &mut Recorder) {
     let declared = |log: &Recorder| [&a, &b].map(|column| log.state.has_declared_type(&name, column));
     log.push("a", table("typed", &["a", "b", "c"], vec![vec![1.into(), 2.into(), "x".into()]]));
 
+    log.statement(Kind::EndSession(EndSession {}));
     log.statement(Kind::DeclareTypes(DeclareTypes { table: "typed".into(), columns: vec!["a".into(), "c".into()] }));
     assert_eq!(declared(log), [true, false]);
     log.change(CatalogChange::SetType { table: name.clone(), column: b.clone(), data_type: DataType::Int64 });

@@ -67,7 +67,12 @@ impl State {
             // Internal commands come from the leader or from nodes, never on behalf of a user.
             Command::Pushes { .. }
             | Command::StoredChange {
-                change: Kind::Prune(_) | Kind::RemoveAbandoned(_) | Kind::SetPace(_) | Kind::DeclareTypes(_),
+                change:
+                    Kind::Prune(_)
+                    | Kind::RemoveAbandoned(_)
+                    | Kind::SetPace(_)
+                    | Kind::DeclareTypes(_)
+                    | Kind::EndSession(_),
                 ..
             }
             | Command::DeltaPushes { .. }

@@ -18,7 +18,7 @@ const PUSHBACK_MS: HeaderName = HeaderName::from_static("grpc-retry-pushback-ms"
 
 /// The methods of nodes. Those that may be shed have a label for the metric. A stream costs less to open once than to
 /// refuse repeatedly, a release is not retried for long, and an operator waits for a kill.
-const METHODS: [(&str, Option<&str>); 10] = [
+const METHODS: [(&str, Option<&str>); 11] = [
     ("/unum.v1.Collectors/Watch", None),
     ("/unum.v1.Config/Report", Some("report")),
     ("/unum.v1.Config/Watch", None),

@@ -32,7 +32,7 @@ const USERS: &[Kind] = &[Kind::User];
 
 /// The client port's methods and the kinds of caller allowed for each. The services themselves check that a node acts
 /// only as itself.
-const METHODS: [(&str, &[Kind]); 41] = [
+const METHODS: [(&str, &[Kind]); 42] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),

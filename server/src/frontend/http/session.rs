@@ -100,7 +100,7 @@ async fn log_out(
 ) -> Result<Response, Problem> {
     api.require_console(&caller, &head)?;
     if let Some(Ok(session)) = api.session(&caller, &head.headers) {
-        api.log_ins.close_session(&session);
+        api.log_ins.close_session(&session).await;
     }
     Ok((StatusCode::NO_CONTENT, api.cookie(&caller).write(&head.headers, "", Duration::ZERO)).into_response())
 }

@@ -243,7 +243,7 @@ impl LogInService {
         };
         this.check_token(&claims, &signers)?;
         if let Some(session) = &session {
-            this.logouts.check(session)?;
+            this.logouts.check(&this.group, session)?;
         }
         Ok(Principal::LoggedIn { user: claims.user, since: claims.since })
     }

@@ -115,7 +115,10 @@ impl<T: StatementTask> Mutation<'_, T> {
         let change = CatalogChange::ForgetSetting { nodes: nodes.clone(), key: key.clone() };
         // Authorize first, because the error reveals that a node has the setting.
         let proposal = Proposal::change(0, String::new(), change.clone());
-        state.draft(&proposal.by(&self.author.asker.who, &self.author.roles())).map_err(unum_sql::Error::from)?;
+        state
+            .draft(&proposal.by(&self.author.asker.who, &self.author.roles()))
+            .map(drop)
+            .map_err(unum_sql::Error::from)?;
 
         let keeps_value = |node: &&NodeKey| !state.follows_type(node) && state.config_key(node, &key).is_some();
         if let Some(node) = state.nodes.keys().filter(|node| nodes.mean(node)).find(keeps_value) {

@@ -262,6 +262,7 @@ impl TextSource {
 
 /// Adapts a parser message, whose remedy names the flags of `unum push`.
 fn for_source(message: &str) -> String {
+    let message = message.replace("pass --schema or --replace", "restart the agent");
     // `unum agent --table` has no format option.
     let message = message.replace("specify --format", "change the output to, or in agent.toml set format to,");
     let message = message.replace("--path", "rows =").replace("--format", "format =").replace("--pattern", "pattern =");

@@ -190,7 +190,7 @@ impl From<TableSnapshot> for wire::TableSnapshot {
         });
         let schema = Some(wire::TableSchema { name: schema.name, columns: columns.collect() });
         let added = added.map(|Kept { rows, bytes, age_ms }| wire::Kept { rows, bytes, age_ms });
-        Self { schema, rows, collected_at_us, schema_number: 0, part, more, added }
+        Self { schema, rows, collected_at_us, schema_number: 0, part, more, added, has_declared_types: false }
     }
 }
 

@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn parameter_values_are_never_parsed_as_flags() {
         let parameters = Parameters::of("node_type=a&id=b&table=t&version=--append&take_over=false").unwrap();
-        assert_eq!((parameters.version.as_str(), parameters.take_over), ("--append", false));
+        assert_eq!((parameters.version.as_deref(), parameters.take_over), (Some("--append"), false));
         assert_eq!(parameters.append.retention(), None);
     }
 }

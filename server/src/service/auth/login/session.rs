@@ -10,9 +10,13 @@ use std::time::Duration;
 use lru::LruCache;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use unum_catalog::Proposal;
 use unum_common::clock;
-use unum_proto::model::{ClusterId, Principal, ReplicaId, UserName, Who};
+use unum_proto::model::{ClusterId, FeatureLevel, Principal, ReplicaId, UserName, Who};
 use unum_proto::pki::tls::Certificates;
+use unum_proto::stored::EndSession;
+use unum_proto::stored::change::Kind;
+use unum_raft::Group;
 
 use super::{Claims, LogInError, LogInService, VALID};
 
@@ -21,6 +25,9 @@ const SESSION_MAX: Duration = Duration::from_secs(12 * 60 * 60);
 
 /// Maximum number of logged-out sessions that a replica remembers.
 const LOGOUTS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("it is not zero");
+
+/// How long a logout waits until the other replicas learn of it.
+const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The payload of a session token.
 #[derive(Debug, Serialize, Deserialize)]
@@ -38,6 +45,10 @@ impl Payload {
     fn id(&self) -> SessionId {
         (self.claims.user.clone(), self.ends_at_us)
     }
+}
+
+fn logout_key((user, ends_at_us): &SessionId) -> String {
+    format!("logout {ends_at_us} {user}")
 }
 
 /// The session of a verified token. A plain login token has none.
@@ -71,9 +82,10 @@ pub(crate) struct SessionToken {
 pub(super) struct Logouts(Mutex<LruCache<SessionId, ()>>);
 
 impl Logouts {
-    /// Fails if the session has logged out.
-    pub(super) fn check(&self, session: &SessionId) -> Result<(), String> {
-        if self.0.lock().contains(session) {
+    /// Fails if the session has logged out, on this replica or another.
+    pub(super) fn check(&self, group: &Group, session: &SessionId) -> Result<(), String> {
+        let is_committed = || group.state_reader().newest().change_keys.revision_of(&logout_key(session)).is_some();
+        if self.0.lock().contains(session) || is_committed() {
             return Err("the session has ended; log in again".to_owned());
         }
         Ok(())
@@ -123,7 +135,7 @@ impl LogInService {
         let (payload, signers) = certificates.vouched::<Payload>(token).map_err(|invalid| invalid.to_string())?;
         self.0.check_token(&payload.claims, &signers)?;
         let is_own = signers.first().is_some_and(|signer| signer.who == Who::Replica(self.replica()));
-        self.0.logouts.check(&payload.id())?;
+        self.0.logouts.check(&self.0.group, &payload.id())?;
         Ok(Session { payload, is_own })
     }
 
@@ -135,9 +147,18 @@ impl LogInService {
         (is_own && is_due && payload.claims.until_us > old_until_us).then(|| self.sign(&payload))?
     }
 
-    /// Makes this replica reject the session's tokens. Other replicas accept them until they expire.
-    pub(crate) fn close_session(&self, session: &Session) {
-        self.0.logouts.0.lock().put(session.payload.id(), ());
+    /// Makes all replicas reject the session's tokens. Without a quorum, the others accept them until they expire.
+    pub(crate) async fn close_session(&self, session: &Session) {
+        let (id, group) = (session.payload.id(), &self.0.group);
+        let proposal = Proposal::stored_change(clock::now_us(), logout_key(&id), Kind::EndSession(EndSession {}));
+        self.0.logouts.0.lock().put(id, ());
+        if group.state_reader().newest().level() < FeatureLevel::V6 {
+            return;
+        }
+        match tokio::time::timeout(LOGOUT_TIMEOUT, group.propose_anywhere(&proposal)).await {
+            Ok(Ok(_)) => {}
+            failure => tracing::warn!(?failure, "cannot tell the other replicas of a logout"),
+        }
     }
 
     fn sign(&self, payload: &Payload) -> Option<SessionToken> {
