@@ -47,6 +47,20 @@ case_reports_and_exports_are_private() {
     prints 600 sh -c 'find report.html exported -type f -printf "%m\n" | sort -u'
 }
 
+case_export_reports_blocks_that_expired_since_the_last_one() {
+    export UNUM_ENDPOINTS=127.0.0.1:$SPARE
+    serve $SPARE data --single
+    sample() { sql "ALTER HISTORY OFF; $(printf 'CREATE SAMPLE;%.0s' $(seq "$1"))" >/dev/null; }
+    sample 61
+    unum history export exported
+    sample 60
+    sleep 2
+    sql 'ALTER HISTORY RETENTION 1 SECOND'
+    sample 1
+    eventually prints 0 rows 'SELECT COUNT(*) FROM information_schema.history_samples WHERE sample_id <= 120'
+    refuses 'expired since the last export: 1' unum history export exported
+}
+
 case_csv_runs_no_formula() {
     local query="SELECT '=1+1' AS a, '-cmd|x' AS b, '@SUM(A1)' AS c, '-v' AS d, '+49 30' AS e, -1 AS f"
     prints $'a,b,c,d,e,f\n'"'=1+1,'-cmd|x,'@SUM(A1),-v,+49 30,-1" unum sql --format csv -e "$query"

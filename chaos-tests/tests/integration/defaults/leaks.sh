@@ -18,6 +18,12 @@ CSV
     lacks hunter2 ../data
 }
 
+case_agent_masks_the_value_beside_a_secrets_name() {
+    printf '%s\n' 'env:' '  - name: DB_PASSWORD' '    value: hunter3' '  - name: PORT' '    value: "80"' >pod.yaml
+    unum agent --node-type pod --id a --config-file pod.yaml --state-dir state &
+    eventually prints '****** 80' rows 'SELECT value FROM cluster_config WHERE `key` LIKE "env%value" ORDER BY `key`'
+}
+
 case_replica_publishes_no_literals() {
     sql "SELECT 'ann@example.com' AS probe"
     local samples="SELECT query_sample_text FROM cluster_statements_summary WHERE digest_text LIKE '% as probe'"

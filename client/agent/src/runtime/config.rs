@@ -1,6 +1,6 @@
 //! Configuration of the agent's node: reads its keys and applies changes to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -202,13 +202,26 @@ impl AgentConfig {
             Source::File(file) => file.lock().await.read().await,
             Source::Command(command) => list(&self.commands, command, self.timeout).await,
         };
-        let entries = entries?;
+        let mut entries = entries?;
+        mark_named_secrets(&mut entries);
         self.known.set(&entries).await;
         let table = match &self.source {
             Source::File(_) => table_with_facts(entries.into_iter().map(config_file::with_facts).collect()),
             Source::Command(_) => config_table(entries),
         };
         table.map_err(|e| e.to_string())
+    }
+}
+
+/// Marks each `X.value` as secret if `X.name` is the name of one, as in a list of environment variables.
+fn mark_named_secrets(entries: &mut [ConfigEntry]) {
+    let value_key = |entry: &ConfigEntry| {
+        let pair = entry.key.strip_suffix(".name").or_else(|| entry.key.strip_suffix(".key"))?;
+        is_secret(entry.value.as_deref()?).then(|| format!("{pair}.value"))
+    };
+    let secrets: BTreeSet<String> = entries.iter().filter_map(value_key).collect();
+    for entry in entries {
+        entry.secret |= secrets.contains(&entry.key);
     }
 }
 

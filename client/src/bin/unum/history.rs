@@ -16,7 +16,7 @@ use object_store::{ObjectStore, RetryConfig};
 use tokio::io::AsyncWriteExt;
 use unum_proto::io_error;
 use unum_sdk::Error;
-use unum_sdk::export::Export;
+use unum_sdk::export::{Block, Export};
 
 use crate::{Connection, print};
 
@@ -63,7 +63,22 @@ pub(crate) async fn run(command: HistoryCommand) -> Result<(), Error> {
         "exported to {name}: blocks {}, files {files}, bytes {bytes}; blocks skipped as already exported: {}",
         wanted.len(),
         skipped.len(),
-    ))
+    ))?;
+    match wanted.first().and_then(|first| expired_before(first, &markers)).filter(|_| skipped.is_empty()) {
+        Some(count) => Err(Error::Refused(format!(
+            "blocks that expired since the last export: {count}; export more often, or raise the history's RETENTION \
+             or SIZE"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The number of blocks between `first` and the last one that its cluster has exported, if there are any.
+fn expired_before(first: &Block, markers: &BTreeSet<String>) -> Option<u64> {
+    let (cluster, _) = first.marker.rsplit_once('/')?;
+    let last: u64 =
+        markers.range(..first.marker.clone()).next_back()?.strip_prefix(cluster)?.strip_prefix('/')?.parse().ok()?;
+    first.number.checked_sub(last + 1).filter(|count| *count > 0)
 }
 
 struct Destination {
