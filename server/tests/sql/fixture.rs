@@ -333,7 +333,9 @@ impl Fixture {
             Action::Command(SqlCommand::Change { change, .. }) => {
                 return Err(Error::Invalid(format!("{change:?} wants a group; chaos-tests have one")));
             }
-            Action::Command(command @ (SqlCommand::Collector(_) | SqlCommand::TableOptions(_))) => {
+            Action::Command(
+                command @ (SqlCommand::Collector(_) | SqlCommand::TableOptions(_) | SqlCommand::RestoreDefault(_)),
+            ) => {
                 return Err(Error::Invalid(format!("{command:?} requires a cluster")));
             }
             Action::Command(SqlCommand::Administer(change)) => {
