@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
 
 use unum_chaos_tests::harness::cluster::ports;
 use unum_chaos_tests::harness::databases::{Database, Kind};
@@ -137,7 +138,9 @@ async fn lost_cluster_slot_is_published_and_many_clients_are_listed_in_part() ->
     let source = "SELECT state, message LIKE '%would stall the server%' AS is_marked FROM cluster_sources \
         WHERE node_id = 'n'";
     monitor.expect(source, "partial 1").await;
-    // With more candidates than rows, the most recently active clients are published.
+    // With more candidates than rows, the most recently active clients are published. The server counts idle time in
+    // whole seconds, so all clients would tie if this second were also the one in which they connected.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     for index in [0, 1_099] {
         clients[index].write_all(b"PING\r\n")?;
     }
