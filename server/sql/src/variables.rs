@@ -9,6 +9,7 @@ use unum_catalog::rbac::ActiveRoles;
 use unum_proto::model::limits::MESSAGE_BYTES_MAX;
 use unum_proto::model::{Consistency, QueryId, SqlSession};
 
+use crate::mysql::Dialect;
 use crate::mysql::functions::zone::Zone;
 use crate::syntax::modes;
 use crate::tables::tracking::{self, Audience};
@@ -61,13 +62,28 @@ pub struct Context<'a> {
     own: &'a str,
     user: &'a str,
     query_id: QueryId,
+    dialect: Dialect,
     asked: Cell<bool>,
 }
 
 impl<'a> Context<'a> {
     /// Creates a context. `own` is the replica's node name, and `query_id` is the statement's ID in `processlist`.
     pub fn new(session: &'a SqlSession, limits: &'a Limits, own: &'a str, user: &'a str, query_id: QueryId) -> Self {
-        Self { session, limits, own, user, query_id, asked: Cell::new(false) }
+        Self { session, limits, own, user, query_id, dialect: Dialect::Current, asked: Cell::new(false) }
+    }
+
+    /// The same context for a stored definition.
+    pub(crate) fn in_dialect(self, dialect: Dialect) -> Self {
+        Self { dialect, ..self }
+    }
+
+    pub(crate) fn dialect(&self) -> Dialect {
+        self.dialect
+    }
+
+    /// The collation in which constants are compared with each other.
+    pub(crate) fn collation(&self) -> &'a str {
+        self.session().variables.get(COLLATION_CONNECTION).map_or(COLLATION, String::as_str)
     }
 
     /// Whether the statement accessed this context, in which case the same text may mean something else next time.
@@ -124,6 +140,8 @@ impl<'a> Context<'a> {
 
 /// The variable that clients set to 0 if they commit explicitly. Unum never has pending writes to commit.
 pub const AUTOCOMMIT: &str = "autocommit";
+/// The variable that `SET NAMES … COLLATE` sets.
+pub(crate) const COLLATION_CONNECTION: &str = "collation_connection";
 /// 1 if the session is read-only.
 pub const READ_ONLY: &str = "transaction_read_only";
 /// Whether a transaction is open from the client's point of view.
@@ -218,7 +236,7 @@ static VARIABLES: &[Variable] = &[
     Variable { name: "character_set_results", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Anything },
     Variable { name: "character_set_server", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Anything },
     Variable { name: "character_set_system", first: DefaultValue::Text(CHARACTERS), takes: AcceptedValues::Nothing },
-    Variable { name: "collation_connection", first: DefaultValue::Text(COLLATION), takes: AcceptedValues::Anything },
+    Variable { name: COLLATION_CONNECTION, first: DefaultValue::Text(COLLATION), takes: AcceptedValues::Anything },
     Variable { name: "collation_database", first: DefaultValue::Text(COLLATION), takes: AcceptedValues::Anything },
     Variable { name: "collation_server", first: DefaultValue::Text(COLLATION), takes: AcceptedValues::Anything },
     Variable { name: CONSISTENCY, first: DefaultValue::Text("linearizable"), takes: AcceptedValues::Checked(consistency) },
@@ -271,7 +289,7 @@ static VARIABLES: &[Variable] = &[
     Variable { name: "sql_auto_is_null", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
     Variable { name: "sql_big_selects", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
     Variable { name: "sql_log_bin", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
-    Variable { name: modes::SQL_MODE, first: DefaultValue::Text(""), takes: AcceptedValues::Modes },
+    Variable { name: modes::SQL_MODE, first: DefaultValue::Text(modes::PIPES_AS_CONCAT), takes: AcceptedValues::Modes },
     Variable { name: "sql_notes", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
     Variable { name: "sql_quote_show_create", first: DefaultValue::Number(1), takes: AcceptedValues::Flag },
     Variable { name: "sql_safe_updates", first: DefaultValue::Number(0), takes: AcceptedValues::Flag },

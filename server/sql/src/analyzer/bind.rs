@@ -24,6 +24,7 @@ use super::walk::{
     position, sort_keys, walk,
 };
 use super::{Catalog, Columns};
+use crate::error_messages::RENAMED;
 use crate::mysql::expr::{null, number, object_name, operator};
 use crate::mysql::operator::Operator;
 use crate::mysql::query_rewrites::select::name;
@@ -34,11 +35,20 @@ use crate::{Error, ErrorKind, Named};
 /// The maximum number of expression nodes that alias expansion may produce in one statement.
 const EXPANDED_NODES_MAX: usize = 100_000;
 
+/// A CTE that a query can refer to.
+#[derive(Clone)]
+pub(super) struct VisibleCte {
+    pub name: String,
+    /// Its name for DataFusion, which does not let one hide another.
+    pub unique: String,
+    pub columns: Option<Columns>,
+}
+
 /// Binds the names of one statement.
 pub(super) struct Binder<'a> {
     pub(super) catalog: &'a Catalog<'a>,
     /// The visible CTEs, innermost last.
-    pub(super) ctes: Vec<(String, Option<Columns>)>,
+    pub(super) ctes: Vec<VisibleCte>,
     /// The alias and schema of each table in the current and enclosing FROM clauses.
     pub(super) tables: Vec<(String, Option<String>)>,
     /// Innermost last.
@@ -64,13 +74,22 @@ impl<'a> Binder<'a> {
         let visible = self.ctes.len();
         if let Some(with) = &mut query.with {
             for cte in &mut with.cte_tables {
-                let (name, before) = (lower(&cte.alias.name), self.ctes.len());
+                let (typed, before) = (lower(&cte.alias.name), self.ctes.len());
+                let mut unique = typed.clone();
+                // Duplicates within one WITH stay, so that DataFusion reports them.
+                while self.ctes[..visible].iter().any(|outer| outer.unique == unique) {
+                    unique.push(RENAMED);
+                }
+                if unique != typed {
+                    cte.alias.name = name(&unique);
+                }
+                let own = VisibleCte { name: typed, unique, columns: None };
                 if with.recursive {
-                    self.ctes.push((name.clone(), None));
+                    self.ctes.push(own.clone());
                 }
                 let columns = renamed(self.query(&mut cte.query, None)?, Some(&cte.alias));
                 self.ctes.truncate(before);
-                self.ctes.push((name, columns));
+                self.ctes.push(VisibleCte { columns, ..own });
             }
         }
         let columns = self.body(&mut query.body, sort_keys(&mut query.order_by), names)?;

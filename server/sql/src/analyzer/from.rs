@@ -67,7 +67,7 @@ impl Binder<'_> {
         let typed = alias_of(factor);
         let (columns, schema, alias) = match factor {
             TableFactor::Table { name, alias, .. } => {
-                let (columns, schema) = self.table(name);
+                let (columns, schema) = self.table(name, alias);
                 (columns, schema, alias)
             }
             TableFactor::Derived { subquery, alias, .. } => (self.query(subquery, None)?, None, alias),
@@ -114,18 +114,24 @@ impl Binder<'_> {
         })
     }
 
-    /// The columns and schema of a table or CTE.
-    fn table(&self, name: &ObjectName) -> (Option<Columns>, Option<String>) {
-        let parts: Vec<String> = name.0.iter().filter_map(|part| part.as_ident()).map(lower).collect();
+    /// The columns and schema of a table or CTE. A reference to a renamed CTE gets its new name, and the old as an alias.
+    fn table(&self, table: &mut ObjectName, alias: &mut Option<TableAlias>) -> (Option<Columns>, Option<String>) {
+        let parts: Vec<String> = table.0.iter().filter_map(|part| part.as_ident()).map(lower).collect();
         let schema = match parts.as_slice() {
-            [only] => match self.ctes.iter().rfind(|(cte, _)| cte == only) {
-                Some((_, columns)) => return (columns.clone(), None),
+            [only] => match self.ctes.iter().rfind(|cte| cte.name == *only) {
+                Some(cte) => {
+                    if cte.unique != *only {
+                        *table = ObjectName::from(vec![name(&cte.unique)]);
+                        alias.get_or_insert(TableAlias { explicit: true, name: name(only), columns: Vec::new(), at: None });
+                    }
+                    return (cte.columns.clone(), None);
+                }
                 None => self.catalog.schema,
             },
             [.., schema, _] => schema,
             [] => return (None, None),
         };
-        ((self.catalog.columns_of)(name), Some(schema.to_owned()))
+        ((self.catalog.columns_of)(table), Some(schema.to_owned()))
     }
 }
 

@@ -228,7 +228,11 @@ fn rollup(
     walk_results(select, order_by, |expr, in_subquery| {
         if owner.owns_aggregate(expr, in_subquery) && function_name(expr) != Some("grouping") {
             walk(expr, |part, is_nested| match owner.owns_column(part, in_subquery || is_nested) {
-                true => split.push_down(part),
+                true => {
+                    // It must not share the column of a key, whose values a collation can replace with equal ones.
+                    *part = Expr::Nested(Box::new(part.clone()));
+                    split.push_down(part)
+                }
                 false => Step::Descend,
             });
             return Step::Skip;

@@ -5,6 +5,7 @@
 //! query, so the later passes can compare and move expressions without tracking scopes.
 
 mod alias_conflicts;
+mod any_value;
 mod bind;
 mod dependencies;
 mod distinct_rows;
@@ -55,6 +56,7 @@ pub(crate) fn analyze(statement: &mut Ast, names: &ColumnNames, catalog: &Catalo
         Ast::Explain { statement, .. } => return analyze(statement, names, catalog),
         _ => return Ok(()),
     };
+    any_value::resolve(query, catalog);
     bind::Binder::new(catalog).query(query, Some(names))?;
     unique_columns::rename(query, names);
     let ctes = dependencies::ctes(query);

@@ -6,6 +6,7 @@ use sqlparser::ast::{
 };
 use sqlparser::parser::Parser;
 
+use super::Dialect;
 use super::expr::{call, null, number, object_name, operate, operator, plain_args, row_text, text, unnamed};
 use super::operator::{Binary, Operator};
 use super::{intervals, list_aggregates};
@@ -28,7 +29,6 @@ const RENAMED: &[(&str, &str)] = &[
     ("sha", "sha1"),
     ("json_merge", "json_merge_preserve"),
     ("rand", "random"),
-    ("any_value", "first_value"),
     ("day", "dayofmonth"),
     ("regexp", "regexp_like"),
 ];
@@ -49,8 +49,12 @@ const CLOCKS: &[(&str, &str)] = &[
     ("utc_time", "utc_time"),
 ];
 
+/// A call of `ANY_VALUE` that the analyzer has not resolved yet.
+pub(crate) const ANY_VALUE: &str = "#any_value";
+
 /// Usage hints for functions that are rewritten only if their arguments are valid.
 const USAGES: &[(&str, &str)] = &[
+    ("any_value", "ANY_VALUE(value)"),
     ("if", "IF(condition, then, otherwise)"),
     ("sleep", "SLEEP(seconds)"),
     ("ifnull", "IFNULL(value, otherwise)"),
@@ -143,6 +147,12 @@ pub(crate) fn rewrite(mut function: Function, context: &Context<'_>) -> Result<E
         function.name = object_name(renamed);
         return Ok(Expr::Function(function));
     }
+    if name == "any_value" {
+        // The analyzer decides whether it aggregates.
+        let is_open = context.dialect() == Dialect::Current && plain_args(&function).is_some_and(|args| args.len() == 1);
+        function.name = object_name(if is_open { ANY_VALUE } else { "first_value" });
+        return Ok(Expr::Function(function));
+    }
     if let Some(aggregated) = aggregate(&name, &mut function) {
         return Ok(aggregated);
     }
@@ -164,6 +174,10 @@ pub(crate) fn rewrite(mut function: Function, context: &Context<'_>) -> Result<E
         ("name_const", [_, value]) => Some(value.clone()),
         // 4 is the coercibility of a literal in MySQL.
         ("coercibility", [_]) => Some(number("4")),
+        ("found_rows", []) if context.dialect() == Dialect::Current => {
+            let remedy = "select COUNT(*) OVER () beside the rows, or run a SELECT COUNT(*)";
+            return Err(Error::Invalid(format!("FOUND_ROWS() is not supported; {remedy}")));
+        }
         ("found_rows" | "row_count" | "last_insert_id", []) => Some(number("0")),
         _ => of_time(&name, &args, context.time_zone())?,
     };
@@ -255,6 +269,8 @@ fn aggregate(name: &str, function: &mut Function) -> Option<Expr> {
         "stddev_samp" => total(function, "stddev_samp", Operator::Double),
         "variance" | "var_pop" => total(function, "var_pop", Operator::Double),
         "var_samp" => total(function, "var_samp", Operator::Double),
+        // DataFusion would round the result to the scale of a DECIMAL.
+        "median" => rewritten(function, name, Operator::Double),
         "bit_and" => bits(rewritten(function, name, Operator::Bits), "18446744073709551615"),
         "bit_or" | "bit_xor" => bits(rewritten(function, name, Operator::Bits), "0"),
         "row_number" | "rank" | "dense_rank" | "ntile" => {

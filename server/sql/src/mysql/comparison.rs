@@ -56,6 +56,7 @@ pub(super) fn form(a: Type, b: Type) -> Form {
 pub(super) fn compare(a: &Value<'_>, b: &Value<'_>) -> Option<Ordering> {
     match (a, b) {
         (Value::Null, _) | (_, Value::Null) => None,
+        (Value::Double(double), _) | (_, Value::Double(double)) if double.is_nan() => None,
         (Value::Json(_), _) | (_, Value::Json(_)) => Some(json_of(a).ok()?.order(&json_of(b).ok()?)),
         (Value::Bytes(_), other) | (other, Value::Bytes(_)) if other.is_textual() => {
             Some(a.to_bytes()?.as_ref().cmp(b.to_bytes()?.as_ref()))

@@ -25,7 +25,7 @@ use super::value::Value;
 /// The kind of list aggregate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Collected {
-    /// Arguments: options, separator, value, then the sort keys.
+    /// Arguments: options, separator, value, the sort keys, and optionally the key by which values are distinct.
     GroupConcat,
     /// Argument: the array element.
     JsonArray,
@@ -181,7 +181,8 @@ impl Rows {
         let mut is_first = true;
         for row in rows {
             let bytes = row[2].to_bytes().unwrap_or_default();
-            if options.starts_with(DISTINCT) && !seen.insert(bytes.clone().into_owned()) {
+            let key = || row.get(3 + directions.len()).unwrap_or(&row[2]).to_bytes().unwrap_or_default().into_owned();
+            if options.starts_with(DISTINCT) && !seen.insert(key()) {
                 continue;
             }
             if !is_first {
@@ -231,9 +232,10 @@ fn bytes_of(row: &[Value<'_>]) -> usize {
     row.iter().map(|value| value.to_text().map_or(0, |text| text.len())).sum::<usize>() + size_of_val(row)
 }
 
-/// NULL is less than any value.
+/// NULL and NaN are less than any value.
 fn order(a: &Value<'_>, b: &Value<'_>) -> Ordering {
-    match (a.is_null(), b.is_null()) {
+    let is_null = |value: &Value<'_>| value.is_null() || matches!(value, Value::Double(double) if double.is_nan());
+    match (is_null(a), is_null(b)) {
         (true, true) => Ordering::Equal,
         (true, false) => Ordering::Less,
         (false, true) => Ordering::Greater,

@@ -1,12 +1,12 @@
 //! NaN and infinity, which nodes can push but MySQL does not have. Calculations treat them as NULL, with a warning, so
-//! that one node cannot fail a query over the fleet.
+//! that one node cannot fail a query over the fleet. Comparisons and sorting do the same for NaN.
 
 use arrow::array::{AsArray, BooleanArray};
 use arrow::compute::nullif;
 use arrow::datatypes::{DataType, Float64Type};
-use datafusion::common::Result;
+use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{
-    ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+    ColumnarValue, Expr, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
 use super::evaluation::invoked;
@@ -29,6 +29,18 @@ pub(super) fn skipped_by(name: &str, doubles: Expr) -> Expr {
         "sum" | "var" | "var_pop" | "stddev" | "stddev_pop" | "median" | "percentile_cont" => false,
         _ => return doubles,
     };
+    skipping(doubles, keeps_infinity)
+}
+
+/// Makes a value that is compared or sorted NULL where it is NaN, which Arrow orders above every number.
+pub(super) fn ordered(value: Expr, schema: &DFSchema) -> Result<Expr> {
+    let is_constant = matches!(value, Expr::Literal(..) | Expr::Placeholder(_));
+    // A cast converts an integer.
+    let may_be_nan = !is_constant && !matches!(value, Expr::Cast(_)) && value.get_type(schema)? == DataType::Float64;
+    Ok(if may_be_nan { skipping(value, true) } else { value })
+}
+
+fn skipping(doubles: Expr, keeps_infinity: bool) -> Expr {
     if matches!(&doubles, Expr::ScalarFunction(call) if call.name() == FINITE) {
         return doubles;
     }

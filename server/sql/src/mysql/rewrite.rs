@@ -12,11 +12,11 @@ use sqlparser::ast::{
 };
 
 use super::binary::{binary, in_list, nested};
-use super::expr::{call, condition, constraint, null, number, operands, operate, operator, text, to_condition};
-use super::functions::collation::COLLATE;
+use super::expr::{call, condition, constraint, null, number, object_name, operands, operate, operator, text, to_condition};
+use super::functions::collation::{COLLATE, Collation};
 use super::functions::zone::Zone;
 use super::operator::{Binary, Operator};
-use super::{assignment, call_rewrites, intervals, query_rewrites};
+use super::{Dialect, assignment, call_rewrites, intervals, pipes, query_rewrites};
 use crate::syntax::names::variable_name;
 use crate::syntax::visit::VisitMut;
 use crate::variables::{Context, Setting};
@@ -97,6 +97,11 @@ impl VisitorMut for Rewriter<'_> {
             }
         }
         for part in [&mut select.selection, &mut select.having].into_iter().flatten() {
+            if self.context.dialect() == Dialect::Current
+                && let Err(error) = pipes::check_condition(part)
+            {
+                return ControlFlow::Break(error);
+            }
             to_condition(part);
         }
         select.from.iter_mut().for_each(joins);
@@ -127,6 +132,12 @@ impl VisitorMut for Rewriter<'_> {
         {
             *expr = query;
         }
+        if self.context.dialect() == Dialect::Current
+            && let Err(error) = pipes::check(expr)
+        {
+            return ControlFlow::Break(error);
+        }
+        collate_constants(expr, self.context);
         let is_unnest = matches!(expr, Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("unnest"));
         let is_unnested = std::mem::replace(&mut self.is_in_unnest, is_unnest);
         match expr {
@@ -149,6 +160,28 @@ impl VisitorMut for Rewriter<'_> {
             }
             Err(error) => ControlFlow::Break(error),
         }
+    }
+}
+
+/// Makes a test of constant strings use the connection's collation. A column's own collation takes precedence over it.
+fn collate_constants(test: &mut Expr, context: &Context<'_>) {
+    let is_constant = |operand: &&Expr| match operand {
+        Expr::Value(value) => matches!(value.value, Value::SingleQuotedString(_) | Value::DoubleQuotedString(_)),
+        Expr::Identifier(name) => name.value.starts_with('@'),
+        _ => false,
+    };
+    if !pipes::tested(test).is_some_and(|operands| operands.len() > 1 && operands.iter().all(is_constant))
+        || Collation::parse(context.collation()).is_none()
+    {
+        return;
+    }
+    if let Expr::BinaryOp { left: first, .. }
+    | Expr::Like { expr: first, .. }
+    | Expr::RLike { expr: first, .. }
+    | Expr::Between { expr: first, .. }
+    | Expr::InList { expr: first, .. } = test
+    {
+        **first = Expr::Collate { expr: first.clone(), collation: object_name(context.collation()) };
     }
 }
 

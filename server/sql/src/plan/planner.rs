@@ -75,6 +75,8 @@ impl Planner {
         let parser = &mut config.options_mut().sql_parser;
         // Using a single string type avoids conversions.
         parser.map_string_types_to_utf8view = false;
+        // As in MySQL, a plain SELECT from a derived table keeps its order. The physical optimizer drops needless sorts.
+        parser.enable_subquery_sort_elimination = false;
         // A literal with a decimal point is an exact DECIMAL, as in MySQL.
         parser.parse_float_as_decimal = true;
         // NULL is less than any value, as in MySQL.

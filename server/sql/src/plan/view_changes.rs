@@ -9,6 +9,7 @@ use unum_proto::stored::{self, CreateView, DropViews};
 
 use super::views::{self, Expansion};
 use super::{Planner, history};
+use crate::mysql::Dialect;
 use crate::exec::memory::QueryMemory;
 use crate::statement::NewView;
 use crate::syntax::Tokens;
@@ -48,7 +49,7 @@ async fn create_unboxed(
         return Err(Error::Wrong(mistake, format!("{name} is a table; choose another name for the view")));
     }
     let session = planner.session(Arc::clone(&view), memory)?;
-    let (select, _) = views::parse(&view, &Tokens::parse(&new.definition)?)?;
+    let (select, _) = views::parse(&view, &Tokens::parse(&new.definition)?, Dialect::Current)?;
     if let Some(function) = history::first_analysis(&select.statement)? {
         return Err(Error::Invalid(format!("a view cannot call {function}(); call it in the query or rule itself")));
     }
@@ -74,6 +75,7 @@ async fn create_unboxed(
         columns: columns(&plan.schema, &new.columns)?,
         reads: reads.into_iter().map(reference).collect(),
         definer: view.user.clone(),
+        dialect: Dialect::number_at(view.state.level()),
     };
     // Also plan the view as a query would expand it, because the view's own text counts toward the limits on expanded
     // views.

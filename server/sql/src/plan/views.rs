@@ -22,6 +22,7 @@ use unum_proto::stored;
 
 use super::errors;
 use super::resolve::{analyzed, check_reads, default_schema, named, resolve};
+use crate::mysql::Dialect;
 use crate::optimizer::workarounds::group_keys;
 use crate::statement::{self, Select};
 use crate::syntax::modes::SQL_MODE;
@@ -29,7 +30,7 @@ use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA};
 use crate::syntax::{Tokens, complexity};
 use crate::tables::provider::ViewCatalog;
 use crate::tables::read_context::{ReadContext, SHOWN_AS};
-use crate::variables::Context;
+use crate::variables::{COLLATION_CONNECTION, Context};
 use crate::{Error, ErrorKind};
 
 /// What one statement reads, directly and through views.
@@ -68,12 +69,13 @@ fn references(
 }
 
 /// Parses a view's definition. Also returns whether it uses the session.
-pub(super) fn parse(view: &ReadContext, tokens: &Tokens) -> Result<(Select, bool), Error> {
+pub(super) fn parse(view: &ReadContext, tokens: &Tokens, dialect: Dialect) -> Result<(Select, bool), Error> {
     // Definitions are stored in the default syntax.
     let mut session = view.session.clone();
     session.variables.remove(SQL_MODE);
+    session.variables.remove(COLLATION_CONNECTION);
     let own = view.own.to_string();
-    let context = Context::new(&session, &view.limits, &own, &view.user, view.query_id);
+    let context = Context::new(&session, &view.limits, &own, &view.user, view.query_id).in_dialect(dialect);
     let select = statement::view::select(tokens, &context)?;
     Ok((select, context.was_asked()))
 }
@@ -141,7 +143,7 @@ impl Expansion {
         self.tokens.extend_from_slice(tokens.all());
         complexity::check_tokens(&self.tokens)
             .map_err(|error| Error::TooLarge(format!("with its views expanded, {error}")))?;
-        let (select, uses_session) = parse(view, &tokens)?;
+        let (select, uses_session) = parse(view, &tokens, Dialect::of(definition.dialect))?;
         self.uses_session |= uses_session;
 
         let schema = &definition.default_schema;

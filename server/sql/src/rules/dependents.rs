@@ -9,6 +9,7 @@ use unum_catalog::rules::is_visible;
 use unum_proto::model::CLUSTER_PREFIX;
 use unum_proto::stored::RuleDefinition;
 
+use crate::mysql::Dialect;
 use crate::plan::named_tables;
 use crate::statement;
 use crate::syntax::Tokens;
@@ -84,7 +85,7 @@ fn tables_of(
     rule: &RuleDefinition,
 ) -> Result<Vec<(String, String)>, Error> {
     let own = view.own.to_string();
-    let select = statement::view::select(&Tokens::parse(&rule.select)?, &view.context(&own))?;
+    let select = statement::view::select(&Tokens::parse(&rule.select)?, &view.context(&own).in_dialect(Dialect::of(rule.dialect)))?;
     let mut open = named_tables(session, &rule.default_schema, &select.statement)?;
     let (mut tables, mut expanded) = (Vec::new(), BTreeSet::new());
     while let Some((schema, name)) = open.pop() {

@@ -13,6 +13,7 @@ use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, 
 use super::collected::{Collected, Positions, RESULT_BYTES_MAX, shortened, shortened_details};
 use super::inputs::Inputs;
 use super::lost_columns::LostColumns;
+use crate::mysql::Dialect;
 use crate::analysis::{Gaps, RuleContext};
 use crate::plan::{Planner, plan};
 use crate::statement::{self, Select};
@@ -72,6 +73,7 @@ impl Engine {
                 return Ok((change, Vec::new()));
             };
             current_schema(&view.session).clone_into(&mut definition.default_schema);
+            definition.dialect = Dialect::number_at(view.state.level());
             let view = Arc::new(view.for_rule(&definition.default_schema, None));
             let (select, inputs) = self.parse_rule(&view, &definition, memory)?;
             let is_expected = |table: &str| {
@@ -180,7 +182,7 @@ impl Engine {
         memory: &Arc<QueryMemory>,
     ) -> Result<(Select, Inputs), Error> {
         let own = view.own.to_string();
-        let select = statement::view::select(&Tokens::parse(&definition.select)?, &view.context(&own))?;
+        let select = statement::view::select(&Tokens::parse(&definition.select)?, &view.context(&own).in_dialect(Dialect::of(definition.dialect)))?;
         let inputs = Inputs::of(view, &self.planner.session(Arc::clone(view), memory)?, &select)?;
         Ok((select, inputs))
     }

@@ -149,7 +149,9 @@ impl Assignments<'_, '_> {
         }
         if statement.take("COLLATE") {
             let collation = word(statement, "a collation")?;
-            self.set("collation_connection".to_owned(), Setting::Text(collation))?;
+            self.set(variables::COLLATION_CONNECTION.to_owned(), Setting::Text(collation.to_lowercase()))?;
+        } else {
+            self.session.variables.remove(variables::COLLATION_CONNECTION);
         }
         Ok(())
     }

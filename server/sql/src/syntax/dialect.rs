@@ -136,6 +136,11 @@ impl Dialect for UnumDialect {
         true
     }
 
+    /// `FROM (t)`.
+    fn supports_parens_around_table_factor(&self) -> bool {
+        true
+    }
+
     /// `!x`.
     fn supports_bang_not_operator(&self) -> bool {
         true
@@ -253,12 +258,12 @@ fn char_codes(parser: &mut Parser<'_>) -> Result<Expr, ParserError> {
     parser.next_token();
     parser.expect_token(&Token::LParen)?;
     let codes = parser.parse_comma_separated(Parser::parse_expr)?;
-    let is_text = parser.parse_keyword(Keyword::USING);
-    if is_text {
-        parser.parse_identifier()?;
-    }
+    let characters = parser.parse_keyword(Keyword::USING).then(|| parser.parse_identifier()).transpose()?;
     parser.expect_token(&Token::RParen)?;
-    Ok(call(if is_text { "char_text" } else { "char" }, codes))
+    Ok(match characters.map(|name| name.value.to_lowercase()).filter(|name| name != "binary") {
+        Some(name) => call("char_text", [vec![Expr::Value(Value::SingleQuotedString(name).into())], codes].concat()),
+        None => call("char", codes),
+    })
 }
 
 /// `CAST(value AS type [CHARACTER SET utf8mb4])`: all text is UTF-8.

@@ -19,12 +19,14 @@ use crate::Error;
 
 pub(crate) const SQL_MODE: &str = "sql_mode";
 
+/// This mode is always on.
+pub(crate) const PIPES_AS_CONCAT: &str = "PIPES_AS_CONCAT";
 const ANSI_QUOTES: &str = "ANSI_QUOTES";
 const NO_BACKSLASH_ESCAPES: &str = "NO_BACKSLASH_ESCAPES";
 
 /// Combination modes and their expansions.
 const COMBINED: [(&str, &[&str]); 2] = [
-    ("ANSI", &["REAL_AS_FLOAT", "PIPES_AS_CONCAT", ANSI_QUOTES, "IGNORE_SPACE", "ONLY_FULL_GROUP_BY", "ANSI"]),
+    ("ANSI", &["REAL_AS_FLOAT", PIPES_AS_CONCAT, ANSI_QUOTES, "IGNORE_SPACE", "ONLY_FULL_GROUP_BY", "ANSI"]),
     (
         "TRADITIONAL",
         &[
@@ -44,7 +46,7 @@ const COMBINED: [(&str, &[&str]); 2] = [
 const SINGLE: [&str; 20] = [
     ANSI_QUOTES, NO_BACKSLASH_ESCAPES, "ERROR_FOR_DIVISION_BY_ZERO", "IGNORE_SPACE", "NO_AUTO_CREATE_USER", "NO_AUTO_VALUE_ON_ZERO",
     "NO_DIR_IN_CREATE", "NO_ENGINE_SUBSTITUTION", "NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "NO_TABLE_OPTIONS", "NO_ZERO_DATE",
-    "NO_ZERO_IN_DATE", "ONLY_FULL_GROUP_BY", "PAD_CHAR_TO_FULL_LENGTH", "PIPES_AS_CONCAT", "REAL_AS_FLOAT", "SIMULTANEOUS_ASSIGNMENT",
+    "NO_ZERO_IN_DATE", "ONLY_FULL_GROUP_BY", "PAD_CHAR_TO_FULL_LENGTH", PIPES_AS_CONCAT, "REAL_AS_FLOAT", "SIMULTANEOUS_ASSIGNMENT",
     "STRICT_ALL_TABLES", "STRICT_TRANS_TABLES",
 ];
 
@@ -66,6 +68,9 @@ pub(crate) fn kept(value: &str) -> Result<String, String> {
         }
         let new = stands_for.iter().filter(|mode| !modes.contains(mode)).collect::<Vec<_>>();
         modes.extend(new);
+    }
+    if !modes.contains(&PIPES_AS_CONCAT) {
+        modes.push(PIPES_AS_CONCAT);
     }
     Ok(modes.join(","))
 }

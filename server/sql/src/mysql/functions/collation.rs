@@ -18,6 +18,17 @@ pub(crate) static KEY: Definition =
         Ok(Value::text(collation(call)?.key(&call.text(1)?)))
     });
 
+/// A string that sorts like [`KEY`], and from which [`UNKEYED`] restores the value.
+pub(crate) static KEYED: Definition = Definition::new("#keyed", "keyed(name, value)", (2, 2), returns::text, |call| {
+    let value = call.text(1)?;
+    let key: String = collation(call)?.key(&value).bytes().map(|byte| format!("{byte:02x}")).collect();
+    Ok(Value::text(format!("{key} {value}")))
+});
+
+pub(crate) static UNKEYED: Definition = Definition::new("#unkeyed", "unkeyed(keyed)", (1, 1), returns::text, |call| {
+    Ok(Value::text(some(call.text(0)?.split_once(' '))?.1.to_owned()))
+});
+
 /// Makes equivalent characters equal, one for one, for patterns and positions.
 pub(crate) static FOLDED: Definition =
     Definition::new("#folded", "folded(name, value)", (2, 2), returns::text, |call| {

@@ -12,9 +12,9 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("ascii", "ascii(text)", (1, 1), returns::int, ascii),
     Definition::new("ord", "ord(text)", (1, 1), returns::int, ord),
     Definition::new("char", "char(number, …)", (1, ANY), returns::bytes, |call| {
-        Ok(Value::Bytes(char_bytes(call)?.into()))
+        Ok(Value::Bytes(char_bytes(call.args).into()))
     }),
-    Definition::new("char_text", "char(number, … USING utf8mb4)", (1, ANY), returns::text, char_text),
+    Definition::new("char_text", "char(number, … USING utf8mb4)", (2, ANY), returns::text, char_text),
     Definition::new("hex", "hex(value)", (1, 1), returns::text, hex),
     Definition::new("unhex", "unhex(text)", (1, 1), returns::bytes, unhex),
     Definition::new("bin", "bin(number)", (1, 1), returns::text, |call| based(call, 2)),
@@ -49,20 +49,33 @@ fn ord(call: &Call<'_>) -> Outcome {
 }
 
 /// Concatenates the big-endian bytes of each number, without leading zero bytes. Skips NULLs.
-fn char_bytes(call: &Call<'_>) -> Result<Vec<u8>, Stop> {
+fn char_bytes(codes: &[Value<'_>]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    for bits in call.args.iter().filter_map(Value::to_bits) {
+    for bits in codes.iter().filter_map(Value::to_bits) {
         // MySQL takes the lower 32 bits.
         let four = (bits as u32).to_be_bytes();
         let zeros = four.iter().take(3).take_while(|byte| **byte == 0).count();
         bytes.extend_from_slice(four.get(zeros..).unwrap_or_default());
     }
-    Ok(bytes)
+    bytes
 }
 
-/// Returns NULL if the bytes are not valid UTF-8.
+/// Returns NULL if the bytes are not valid in the character set.
 fn char_text(call: &Call<'_>) -> Outcome {
-    Ok(Value::text(some(String::from_utf8(char_bytes(call)?).ok())?))
+    let codes = &call.args[1..];
+    let numbers = || codes.iter().filter_map(Value::to_bits).map(|bits| bits as u32);
+    let text = match &*call.text(0)? {
+        "utf8" | "utf8mb3" | "utf8mb4" => String::from_utf8(char_bytes(codes)).ok(),
+        "ascii" => String::from_utf8(char_bytes(codes)).ok().filter(|text| text.is_ascii()),
+        "latin1" => Some(encoding_rs::WINDOWS_1252.decode_without_bom_handling(&char_bytes(codes)).0.into_owned()),
+        "utf16" | "ucs2" => {
+            let units = |number: u32| Some((number >> 16) as u16).filter(|high| *high > 0).into_iter().chain([number as u16]);
+            char::decode_utf16(numbers().flat_map(units)).collect::<Result<String, _>>().ok()
+        }
+        "utf32" => numbers().map(char::from_u32).collect(),
+        other => return Err(Stop::Error(format!("character set {other} is not supported; use utf8mb4 or utf32"))),
+    };
+    Ok(Value::text(some(text)?))
 }
 
 const DIGITS: &[u8; 36] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ";

@@ -17,6 +17,7 @@ use crate::mysql::comparison::{
     form,
 };
 use crate::mysql::conversion::SIGNED;
+use crate::mysql::non_finite::ordered;
 use crate::mysql::operator::Binary;
 use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
@@ -33,7 +34,7 @@ pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) ->
     let (type_left, type_right) = (type_of(&left, schema)?, type_of(&right, schema)?);
     // A placeholder takes the type of the other operand.
     if let Some((left, right)) = opened(&left, type_left, &right, type_right) {
-        return Ok(binary_expr(left, native(op), right));
+        return Ok(binary_expr(ordered(left, schema)?, native(op), ordered(right, schema)?));
     }
     if (type_left == Type::Null || type_right == Type::Null) && op != Binary::Same {
         return null_of(&Type::Bool.arrow());
@@ -79,6 +80,7 @@ pub(super) fn side(expr: Expr, common: Type, schema: &DFSchema) -> Result<Expr> 
     match own {
         own if common.has_date() && own.is_textual() => Evaluated::call(&MOMENT, common, vec![expr]),
         Type::Json if common != Type::Json => Evaluated::call(&JSON_SCALAR, common, vec![expr]),
+        Type::Double => convert(ordered(expr, schema)?, common, schema),
         _ => convert(expr, common, schema),
     }
 }

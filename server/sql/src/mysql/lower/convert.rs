@@ -5,7 +5,7 @@ use datafusion::logical_expr::expr::Cast;
 use datafusion::logical_expr::{Expr, Operator as Native};
 
 use super::types::{null_of, type_of};
-use crate::mysql::columns;
+use crate::mysql::{columns, non_finite};
 use crate::mysql::columns::value_of;
 use crate::mysql::conversion::{CONVERT, TRUTH};
 use crate::mysql::scalar_udf::Evaluated;
@@ -75,7 +75,7 @@ pub(super) fn truth(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     match type_of(&expr, schema)? {
         Type::Bool => Ok(expr),
         number @ (Type::Int | Type::UInt | Type::Double | Type::Decimal(..)) => {
-            Ok(datafusion::logical_expr::binary_expr(expr, Native::NotEq, zero(number)?))
+            Ok(datafusion::logical_expr::binary_expr(non_finite::ordered(expr, schema)?, Native::NotEq, zero(number)?))
         }
         _ => Evaluated::call(&TRUTH, Type::Bool, vec![expr]),
     }

@@ -36,7 +36,7 @@ use types::type_of;
 
 use super::conversion::DISPLAYED_FLOAT;
 use super::functions::zone::Zone;
-use super::json_extremes;
+use super::{json_extremes, non_finite};
 use super::logical_functions::Planned;
 use super::scalar_udf::Evaluated;
 use super::types::Type;
@@ -165,7 +165,7 @@ impl Lowering {
             }
             LogicalPlan::Sort(mut sort) => {
                 for key in &mut sort.expr {
-                    key.expr = json::keyed(std::mem::take(&mut key.expr), &schema)?;
+                    key.expr = non_finite::ordered(json::keyed(std::mem::take(&mut key.expr), &schema)?, &schema)?;
                 }
                 LogicalPlan::Sort(sort)
             }

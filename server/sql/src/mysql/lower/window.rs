@@ -13,7 +13,7 @@ use crate::mysql::functions::all;
 use crate::mysql::functions::interval::DAY;
 use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::{COLUMN_DIGITS, Type};
-use crate::mysql::{json_extremes, window_aggregates};
+use crate::mysql::{json_extremes, non_finite, window_aggregates};
 
 impl Lowering {
     pub(super) fn window(&mut self, window: WindowFunction, schema: &DFSchemaRef) -> Result<Expr> {
@@ -60,7 +60,7 @@ fn range_key(key: Expr, schema: &DFSchema) -> Result<Expr> {
             Ok(Expr::Cast(Cast::new(Box::new(convert(key, Type::Time(COLUMN_DIGITS), schema)?), DataType::Int64)))
         }
         (Type::Bytes, Some(hex)) => Evaluated::call(hex, Type::Text, vec![key]),
-        _ => Ok(key),
+        _ => non_finite::ordered(key, schema),
     }
 }
 

@@ -6,4 +6,4 @@ mod sets;
 pub(crate) mod windows;
 
 pub(crate) use names::name_as_typed;
-pub(crate) use sets::numbered_set_operation;
+pub(crate) use sets::{ROW_NUMBER, numbered_set_operation};

@@ -6,6 +6,9 @@ use super::select::{QUERY, column_name, empty_select, name, output_names, query_
 use crate::Error;
 use crate::mysql::expr::call;
 
+/// The column that tells equal rows apart.
+pub(crate) const ROW_NUMBER: &str = "#number";
+
 /// The number of output columns, if it is known without expanding wildcards.
 fn width(body: &SetExpr) -> Option<usize> {
     match body {
@@ -48,7 +51,7 @@ pub(crate) fn numbered_set_operation(body: &mut SetExpr) -> Result<(), Error> {
         let mut items: Vec<SelectItem> = (0..columns)
             .map(|at| SelectItem::ExprWithAlias { expr: column(at), alias: name(&column_name(at)) })
             .collect();
-        items.push(SelectItem::ExprWithAlias { expr: number, alias: name("#number") });
+        items.push(SelectItem::ExprWithAlias { expr: number, alias: name(ROW_NUMBER) });
         Box::new(SetExpr::Select(Box::new(select_from(items, query_of(part), columns))))
     };
     let numbered = SetExpr::SetOperation {

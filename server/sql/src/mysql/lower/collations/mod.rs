@@ -3,6 +3,8 @@
 //! A collation is metadata of a field, so DataFusion passes it through aliases, derived tables and views. Wherever a
 //! collated string is compared, sorted or grouped, a key that compares bytewise takes its place.
 
+mod nodes;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -19,7 +21,7 @@ use super::instants::text_of;
 use crate::mysql::functions::all;
 use crate::mysql::functions::collation::{COLLATE, Collation, EXTREME, FOLDED, KEY};
 use crate::mysql::functions::definition::{Argument, Definition};
-use crate::mysql::list_aggregates::GROUP_CONCAT;
+use crate::mysql::list_aggregates::{DISTINCT, GROUP_CONCAT};
 use crate::mysql::logical_functions::{Callee, Planned};
 use crate::mysql::operator::{Binary, Operator};
 use crate::mysql::types::Type;
@@ -60,6 +62,8 @@ pub(crate) fn apply(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 fn in_node(plan: LogicalPlan) -> Result<LogicalPlan> {
+    // A union below may have gained a collation.
+    let (plan, keyed_extremes) = nodes::with_keyed_extremes(nodes::with_collated_inputs(plan.recompute_schema()?)?)?;
     let mut schema = DFSchema::empty();
     plan.inputs().iter().for_each(|input| schema.merge(input.schema()));
     let names = NamePreserver::new(&plan);
@@ -72,7 +76,7 @@ fn in_node(plan: LogicalPlan) -> Result<LogicalPlan> {
     if let LogicalPlan::Sort(sort) = &mut plan {
         use_keys(sort.expr.iter_mut().map(|sort| &mut sort.expr), &schema)?;
     }
-    Ok(plan)
+    nodes::without_keys(plan, &keyed_extremes)
 }
 
 /// The key of a collated string.
@@ -106,11 +110,20 @@ fn in_expr(expr: Expr, schema: &DFSchema) -> Result<Expr> {
 }
 
 fn in_aggregate(mut call: AggregateFunction, schema: &DFSchema) -> Result<Expr> {
-    /// GROUP_CONCAT's options, separator and value precede its sort keys.
-    const BEFORE_SORT_KEYS: usize = 3;
     match (call.func.name(), call.params.args.as_mut_slice()) {
-        ("count", args) if call.params.distinct => use_keys(args.iter_mut(), schema)?,
-        (GROUP_CONCAT, args) => use_keys(args.iter_mut().skip(BEFORE_SORT_KEYS), schema)?,
+        ("count", args) if call.params.distinct => {
+            for arg in args.iter_mut() {
+                *arg = std::mem::take(arg).transform_up(|part| in_row_text(part, schema).map(Transformed::yes))?.data;
+            }
+            use_keys(args.iter_mut(), schema)?;
+        }
+        (GROUP_CONCAT, [options, _, value, sort_keys @ ..]) => {
+            use_keys(sort_keys.iter_mut(), schema)?;
+            if text_of(options).is_some_and(|options| options.starts_with(DISTINCT)) {
+                let key = key_of(value, schema)?;
+                call.params.args.extend(key);
+            }
+        }
         (name @ ("min" | "max"), [value]) if call.params.filter.is_none() => {
             if let Some(collation) = shared(std::slice::from_ref(value), schema)? {
                 let nulls_last = under(&KEY, &collation, value.clone()).sort(name == "min", false);
@@ -120,6 +133,18 @@ fn in_aggregate(mut call: AggregateFunction, schema: &DFSchema) -> Result<Expr> 
         _ => {}
     }
     Ok(Expr::AggregateFunction(call))
+}
+
+/// Uses keys in the text that stands for the row of `COUNT(DISTINCT a, b)`.
+fn in_row_text(mut expr: Expr, schema: &DFSchema) -> Result<Expr> {
+    if let Expr::ScalarFunction(text) = &mut expr
+        && text.name() == Operator::Text.name()
+        && let [Expr::ScalarFunction(row)] = text.args.as_mut_slice()
+        && row.name() == "json_array"
+    {
+        use_keys(row.args.iter_mut(), schema)?;
+    }
+    Ok(expr)
 }
 
 fn in_call(callee: Callee, mut args: Vec<Expr>, schema: &DFSchema) -> Result<Expr> {
