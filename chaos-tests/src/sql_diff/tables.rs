@@ -2,7 +2,8 @@
 //! or JSON.
 //!
 //! `cluster_v` has a column of each type. The other tables join with it to cover duplicate keys, NULL keys and empty
-//! input. `cluster_m` has the counters and documents of a service.
+//! input. `cluster_m` has the counters and documents of a service, and `cluster_z` has special doubles and words that
+//! differ in case.
 
 use unum_client::{DataType, Value};
 
@@ -76,6 +77,14 @@ const METRICS: &[Column] = &[
     column("doc", DataType::Text, ""),
 ];
 
+/// The columns of `cluster_z`, which only the patterns read.
+const SPECIAL: &[Column] = &[
+    column("k", DataType::Int64, ""),
+    column("g", DataType::Int64, ""),
+    column("f", DataType::Float64, ""),
+    column("word", DataType::Text, ""),
+];
+
 pub fn all() -> Vec<Table> {
     vec![
         Table { name: "v", columns: MAIN, rows: main_rows() },
@@ -83,6 +92,7 @@ pub fn all() -> Vec<Table> {
         Table { name: "x", columns: SMALL, rows: small_rows() },
         Table { name: "e", columns: SMALL, rows: Vec::new() },
         Table { name: "m", columns: METRICS, rows: metrics_rows() },
+        Table { name: "z", columns: SPECIAL, rows: special_rows() },
     ]
 }
 
@@ -137,6 +147,16 @@ fn metrics_rows() -> Vec<Vec<Value>> {
         std::iter::once(Value::Int64(k as i64)).chain(values).collect()
     };
     (1..=24).map(row).collect()
+}
+
+fn special_rows() -> Vec<Vec<Value>> {
+    let doubles = with_null([-0.0, f64::NAN, f64::INFINITY, 0.0, 0.995, f64::NEG_INFINITY, -2.5, 7.0]);
+    let words = with_null(["a", "B", "A", "b", "aB", "Ab", "c", "AB", "Z", "_"]);
+    let row = |k: usize| {
+        let [k_value, g] = [k, k % 4].map(|number| Value::Int64(number as i64));
+        vec![k_value, g, doubles[k % doubles.len()].clone(), words[k % words.len()].clone()]
+    };
+    (1..=26).map(row).collect()
 }
 
 fn side_rows() -> Vec<Vec<Value>> {
@@ -310,7 +330,6 @@ fn times() -> Vec<Value> {
         1_709_210_096_000_000, // 2024-02-29 12:34:56
         0,
         1_704_067_199_250_000, // 2023-12-31 23:59:59.25
-        // Use a time just after the Unix epoch, because the catalog stores times before 1970 as NULL.
         750_000,
         946_684_800_000_000,     // 2000-01-01
         2_147_483_647_000_000,   // 2038-01-19 03:14:07
@@ -332,14 +351,15 @@ fn bytes() -> Vec<Value> {
     values
 }
 
-/// Formats a SQL literal that both databases accept.
+/// Formats a SQL literal that both databases accept. NaN and infinity become the values that compare like them.
 pub fn literal(value: &Value) -> String {
     match value {
         Value::Null => "NULL".to_owned(),
         Value::Bool(value) => value.to_string().to_uppercase(),
         Value::Int64(value) => value.to_string(),
         Value::UInt64(value) => value.to_string(),
-        Value::Float64(value) => format!("{value:e}"),
+        Value::Float64(value) if value.is_nan() => "NULL".to_owned(),
+        Value::Float64(value) => format!("{:e}", value.clamp(f64::MIN, f64::MAX)),
         Value::Text(text) => format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''")),
         Value::Bytes(bytes) => format!("x'{}'", bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>()),
         Value::Timestamp(us) => format!("TIMESTAMP'{}'", time(*us)),
