@@ -117,6 +117,7 @@ impl<'a> Context<'a> {
 
     /// The limits of the replica.
     pub fn limits(&self) -> &'a Limits {
+        tracking::mark_untracked();
         self.mark_accessed(self.limits)
     }
 

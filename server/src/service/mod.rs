@@ -23,6 +23,7 @@ pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod builtin_tables;
 pub(crate) mod cluster;
+pub(crate) mod cpu_time;
 mod diagnostic;
 pub(crate) mod error;
 pub(crate) mod history;

@@ -8,6 +8,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, LogicalPlan, Volatility};
 use datafusion::physical_plan::ExecutionPlan;
 
+use super::apply;
 use super::origins::Origins;
 use crate::statement::ResultKind;
 use crate::syntax::Fingerprint;
@@ -130,6 +131,9 @@ pub(crate) fn bound_once(plan: Arc<dyn ExecutionPlan>, view: &Arc<ReadContext>) 
 pub(crate) fn calls(plan: &LogicalPlan, volatility: Volatility) -> Result<bool> {
     let mut is_found = false;
     plan.apply_with_subqueries(|node| {
+        for subquery in apply::subqueries(node) {
+            is_found |= calls(subquery, volatility)?;
+        }
         node.apply_expressions(|expr| {
             is_found |= expr.exists(|expr| {
                 Ok(matches!(expr, Expr::ScalarFunction(call) if call.func.signature().volatility == volatility))

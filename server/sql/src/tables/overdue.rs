@@ -41,6 +41,12 @@ fn is_overdue(node: &Node, now_us: i64) -> bool {
 }
 
 impl OverdueNodes {
+    /// The number of nodes that are overdue at `now_us`.
+    pub fn count(&self, state: &State, now_us: i64) -> usize {
+        let scan = self.scan(state, now_us);
+        scan.suspects.iter().filter_map(|key| state.nodes.get(key)).filter(|node| is_overdue(node, now_us)).count()
+    }
+
     fn scan(&self, state: &State, now_us: i64) -> Arc<Scan> {
         let latest = self.0.lock().clone();
         latest.filter(|scan| scan.covers(state, now_us)).unwrap_or_else(|| {

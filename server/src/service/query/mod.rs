@@ -7,7 +7,6 @@
 //! immediately; operators stop when they next yield, reserve memory or emit rows.
 
 mod command;
-mod cpu_time;
 mod error_code;
 mod lifecycle;
 mod live;

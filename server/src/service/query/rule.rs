@@ -12,12 +12,21 @@ use unum_proto::stored::{Rule, RuleResult, RuleStatus};
 use unum_sql::rules;
 use unum_sql::running::{self, Running};
 
-use super::cpu_time::{CpuMeter, cpu_wait};
 use super::time_limit::error_of;
 use super::{Error, QueryService, thread_pool};
 use crate::service::auth::principal::Requester;
+use crate::service::cpu_time::{CpuMeter, cpu_wait};
 use crate::service::query_registry::{End, QueryHandle};
 use crate::service::rules::follows_incidents;
+
+/// Records the CPU time of an incident analysis when it ends.
+struct Analysis(CpuMeter);
+
+impl Drop for Analysis {
+    fn drop(&mut self) {
+        metrics::histogram!("unum_analysis_cpu_seconds").record(self.0.total());
+    }
+}
 
 /// The limits of one evaluation.
 #[derive(Clone, Copy)]
@@ -100,11 +109,8 @@ impl QueryService {
         handle.set_stage("evaluating a rule");
         let view = self.replica.view(Arc::clone(sample), request, handle.id)?;
         let findings = self.replica.group.state_reader().newest().rules().clone();
-        let (limits, mut start) = (Limits::of(rule), thread_pool::start(&self.threads.rules, handle));
-        if follows_incidents(rule) {
-            let (meter, unmetered) = (CpuMeter::new(metrics::histogram!("unum_analysis_cpu_seconds")), start);
-            start = Arc::new(move |task| unmetered(meter.measure(task)));
-        }
+        let (limits, start) = (Limits::of(rule), thread_pool::start(&self.threads.rules, handle));
+        let _analysis = follows_incidents(rule).then(|| Analysis(handle.cpu.get_or_init(CpuMeter::default).clone()));
         let (replica, rule, memory) = (Arc::clone(&self.replica), rule.clone(), Arc::clone(&handle.memory));
         let (sender, result) = oneshot::channel();
         let evaluation = async move {

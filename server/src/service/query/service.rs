@@ -24,6 +24,8 @@ use super::thread_pool::Threads;
 use super::{Error, watchdog};
 use crate::service::audit::AuditLog;
 use crate::service::auth::principal::Requester;
+use crate::service::cluster::peer_monitor;
+use crate::service::cpu_time::CpuMeter;
 use crate::service::history::HistoryService;
 use crate::service::mutation::replica_settings::LocalReplica;
 use crate::service::query_registry::{ListedFollower, OpenConnection, OpenWatch, QueryRegistry, TooManyWatches};
@@ -80,7 +82,7 @@ impl QueryService {
     /// Executes a query at its consistency level. A linearizable result includes every write acknowledged by any
     /// replica before the call.
     pub(crate) async fn execute(&self, query: Query, requester: Requester) -> Result<ResultStream, Error> {
-        let result = self.begin(query, requester, ResultMode::Rows, None).await;
+        let result = self.begin(query, requester, ResultMode::Rows, None, None).await;
         self.count(result.is_ok());
         result.map_err(counted)
     }
@@ -99,8 +101,9 @@ impl QueryService {
         &self,
         query: Query,
         requester: Requester,
+        cpu: &CpuMeter,
     ) -> Result<ResultStream, Error> {
-        let result = self.begin(query, requester, ResultMode::WatchedRows, None).await;
+        let result = self.begin(query, requester, ResultMode::WatchedRows, Some(cpu), None).await;
         self.count(result.is_ok());
         result.map_err(counted)
     }
@@ -115,12 +118,18 @@ impl QueryService {
         &self,
         query: Query,
         requester: Requester,
+        cpu: &CpuMeter,
         state: Arc<State>,
         trace: &Trace,
     ) -> Result<ResultStream, Error> {
-        let result = self.begin(query, requester, ResultMode::WatchedRows, Some((state, trace))).await;
+        let result = self.begin(query, requester, ResultMode::WatchedRows, Some(cpu), Some((state, trace))).await;
         self.count(result.is_ok());
         result.map_err(counted)
+    }
+
+    /// The number of nodes that queries of `state` would name as overdue.
+    pub(in crate::service) fn overdue_nodes(&self, state: &State) -> usize {
+        self.replica.live.overdue.count(state, peer_monitor::slowest_clock_us())
     }
 
     pub(in crate::service) fn group(&self) -> &Group {
@@ -133,7 +142,7 @@ impl QueryService {
     }
 
     async fn columns(&self, query: Query, requester: Requester) -> Result<Described, Error> {
-        let (head, _) = self.begin(query, requester, ResultMode::Columns, None).await?.head().await?;
+        let (head, _) = self.begin(query, requester, ResultMode::Columns, None, None).await?.head().await?;
         Ok(Described { schema: head.schema, origins: head.origins })
     }
 
@@ -187,11 +196,15 @@ impl QueryService {
         query: Query,
         requester: Requester,
         result_mode: ResultMode,
+        cpu: Option<&CpuMeter>,
         traced: Option<(Arc<State>, &Trace)>,
     ) -> Result<ResultStream, Error> {
         let replica = &self.replica;
         let (tracked, limit) = replica.admit(&query, &requester)?;
         let (handle, limit) = (Arc::clone(tracked.query()), Arc::new(limit));
+        if let Some(cpu) = cpu {
+            handle.cpu.get_or_init(|| cpu.clone());
+        }
         let mut context = Running::new(handle.end.token().clone());
         let attempt = match &traced {
             // A lookup would bypass the trace.

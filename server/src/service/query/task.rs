@@ -54,15 +54,15 @@ impl QueryTask {
         let handle = Arc::clone(&self.handle);
         let (reads, commands) = (&threads.reads, &threads.commands);
         match known {
-            QueryStage::Nothing => commands.spawn(handle, self.prepared(tracked, threads.clone())),
+            QueryStage::Nothing => thread_pool::spawn(commands, handle, self.prepared(tracked, threads.clone())),
             QueryStage::Prepared(prepared) if !prepared.is_query() => {
                 let running = self.running.on(thread_pool::start(commands, &handle));
-                commands
-                    .spawn(handle, unum_sql::running::scope(running, self.run(tracked, QueryStage::Prepared(prepared))))
+                let task = unum_sql::running::scope(running, self.run(tracked, QueryStage::Prepared(prepared)));
+                thread_pool::spawn(commands, handle, task)
             }
             known => {
                 let running = self.running.on(thread_pool::start(reads, &handle));
-                reads.spawn(handle, unum_sql::running::scope(running, self.run(tracked, known)))
+                thread_pool::spawn(reads, handle, unum_sql::running::scope(running, self.run(tracked, known)))
             }
         }
     }

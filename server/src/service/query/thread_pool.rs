@@ -68,10 +68,22 @@ impl Threads {
     }
 }
 
+/// Starts one of a statement's tasks.
+pub(super) fn spawn(
+    threads: &Statements,
+    query: Arc<QueryHandle>,
+    task: impl Future<Output = ()> + Send + 'static,
+) -> Running {
+    match query.cpu.get().cloned() {
+        Some(meter) => threads.spawn(query, meter.measure_task(Box::pin(task))),
+        None => threads.spawn(query, task),
+    }
+}
+
 /// Returns the spawner for a statement's subtasks.
 pub(super) fn start(threads: &Statements, query: &Arc<QueryHandle>) -> Start {
     let (threads, query) = (threads.clone(), Arc::clone(query));
     Arc::new(move |task: BoxFuture<'static, ()>| -> Box<dyn Any + Send> {
-        Box::new(threads.spawn(Arc::clone(&query), task))
+        Box::new(spawn(&threads, Arc::clone(&query), task))
     })
 }

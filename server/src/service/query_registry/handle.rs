@@ -9,6 +9,7 @@ use unum_proto::model::{Principal, QueryId};
 use unum_sql::{CachedLookup, Digest, Prepared, QueryMemory, SharedMemory, StatementText};
 
 use super::end::{End, EndSignal};
+use crate::service::cpu_time::CpuMeter;
 
 /// The stage of a query after planning and authorization.
 pub(crate) const SENDS_ROWS: &str = "sending rows";
@@ -64,6 +65,8 @@ pub(crate) struct QueryHandle {
     pub memory: Arc<QueryMemory>,
     /// Signals completion or cancellation.
     pub end: EndSignal,
+    /// Set before the query starts, if its CPU time is needed.
+    pub cpu: OnceLock<CpuMeter>,
     pub(super) request: Request,
     pub(super) started: Instant,
     /// Whether there was capacity for a read when the query arrived.
@@ -98,6 +101,7 @@ impl QueryHandle {
             memory: QueryMemory::of_user(request.memory_bytes_max, end.token().clone(), memory, request.memory_user()),
             rule_bytes_max: None,
             end,
+            cpu: OnceLock::new(),
             request,
             started: Instant::now(),
             may_read,

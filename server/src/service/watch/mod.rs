@@ -28,6 +28,7 @@ pub(crate) use self::pacing::Interval;
 use self::result::ClientResult;
 pub(crate) use self::token::ResumeToken;
 use crate::service::auth::principal::Requester;
+use crate::service::cpu_time::CpuMeter;
 use crate::service::query::{self, QueryService};
 use crate::service::query_registry::OpenWatch;
 
@@ -117,8 +118,8 @@ impl Watch {
         let tick = Instant::now();
         let revision = self.unless_ended(self.pass_barrier()).await??;
 
-        let (started, previous) = (Instant::now(), self.held.take());
-        let (header, footer, held, changes) = self.unless_ended(self.run(revision, previous)).await??;
+        let (cpu, previous) = (CpuMeter::default(), self.held.take());
+        let (header, footer, held, changes) = self.unless_ended(self.run(revision, previous, &cpu)).await??;
         let (is_snapshot, rows) = match changes {
             Some(changes) => (false, changes),
             None if self.request.resume.is_some_and(|token| token.hash == held.hash) => (false, held.rows.cleared()),
@@ -133,7 +134,7 @@ impl Watch {
         self.request.query.min_revision = header.revision;
 
         let interval = self.request.interval;
-        let load = interval.load(started.elapsed());
+        let load = interval.load(cpu.total());
         let period = interval.stretched(load, self.listed.report_load(load));
         self.due = tick + period;
         self.idle_stage = if period > interval.0.mul_f64(1.01) { "throttled" } else { "waiting for the next run" };
@@ -159,13 +160,15 @@ impl Watch {
         &self,
         revision: u64,
         previous: Option<ClientResult>,
+        cpu: &CpuMeter,
     ) -> Result<(ResultHeader, ResultFooter, ClientResult, Option<Multiset>), Error> {
         self.listed.handle().set_stage("running");
         let query = Query { min_revision: revision.max(self.request.query.min_revision), ..self.request.query.clone() };
-        let (head, mut parts) = self.queries.execute_watched(query, self.requester.clone()).await?.head().await?;
+        let (head, mut parts) = self.queries.execute_watched(query, self.requester.clone(), cpu).await?.head().await?;
         let (batches, footer) = result::collect(&mut parts).await?;
         drop(parts);
-        let (held, changes) = off_runtime(move || ClientResult::compare(previous, &head.schema, &batches)).await?;
+        let (cpu, compare) = (cpu.clone(), move || ClientResult::compare(previous, &head.schema, &batches));
+        let (held, changes) = off_runtime(move || cpu.measure(compare)).await?;
         Ok((head.header, footer, held, changes))
     }
 

@@ -20,11 +20,17 @@ use crate::plan::json_table;
 
 /// Whether the plan contains an `Apply` node.
 pub(crate) fn has_any(plan: &LogicalPlan) -> bool {
-    let is_apply = |plan: &LogicalPlan| match plan {
-        LogicalPlan::Extension(extension) => extension.node.as_any().downcast_ref::<Apply>().is_some(),
-        _ => false,
-    };
-    plan.exists(|plan| Ok(is_apply(plan))).unwrap_or(true)
+    plan.exists(|plan| Ok(as_apply(plan).is_some())).unwrap_or(true)
+}
+
+fn as_apply(plan: &LogicalPlan) -> Option<&Apply> {
+    let LogicalPlan::Extension(extension) = plan else { return None };
+    extension.node.as_any().downcast_ref()
+}
+
+/// The subqueries of an `Apply` node, which DataFusion's traversals do not visit.
+pub(crate) fn subqueries(node: &LogicalPlan) -> impl Iterator<Item = &LogicalPlan> {
+    as_apply(node).into_iter().flat_map(|apply| &apply.subqueries).map(|subquery| &subquery.plan)
 }
 
 /// Moves subqueries into `Apply` nodes, except for predicates that DataFusion can turn into joins.

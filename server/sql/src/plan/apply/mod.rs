@@ -25,7 +25,7 @@ use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext
 use datafusion::logical_expr::{LogicalPlan, UserDefinedLogicalNode};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner};
-pub(super) use extract::{extract, has_any};
+pub(super) use extract::{extract, has_any, subqueries};
 
 use self::exec::{ApplyExec, RowSubquery};
 use self::node::{Apply, Kind};

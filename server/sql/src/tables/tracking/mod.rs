@@ -80,6 +80,13 @@ pub(crate) fn restrict_to(audience: Audience) {
     }
 }
 
+/// Records that the current statement's result depends on something that [`Changes`] cannot see.
+pub(crate) fn mark_untracked() {
+    if let Some(trace) = running::trace() {
+        trace.0.lock().has_untracked = true;
+    }
+}
+
 /// Records the current statement's plan. `bound` has the values of its parameters.
 pub(crate) fn record(view: &ReadContext, plan: &Plan, bound: &Arc<dyn ExecutionPlan>) {
     let Some(trace) = running::trace() else { return };
@@ -112,6 +119,11 @@ pub(crate) fn record(view: &ReadContext, plan: &Plan, bound: &Arc<dyn ExecutionP
 }
 
 impl Inputs {
+    /// Whether the result depends on `nodes` or a pushed table.
+    pub fn has_tables(&self) -> bool {
+        !self.tables.is_empty()
+    }
+
     /// Narrows the audience.
     pub fn restrict_to(&mut self, audience: Audience) {
         self.audience = self.audience.max(audience);

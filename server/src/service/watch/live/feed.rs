@@ -24,8 +24,8 @@ pub(super) struct Feed {
     pub(super) key: Key,
     pub(super) members: Vec<Member>,
     pub(super) phase: Phase,
-    /// Whether its last run was quick.
-    pub(super) is_quick: bool,
+    /// Whether its latest run has turned out to be slow.
+    pub(super) is_slow: bool,
     /// When it must run again even if nothing else changes.
     due_at: Option<Instant>,
     latest: Option<Update>,
@@ -46,7 +46,7 @@ pub(super) enum Phase {
 impl Feed {
     pub(super) fn new(key: Key, slot: Reservation) -> Self {
         let members = Vec::new();
-        Self { key, members, phase: Phase::Idle, is_quick: false, due_at: None, latest: None, unchanged: None, slot }
+        Self { key, members, phase: Phase::Idle, is_slow: false, due_at: None, latest: None, unchanged: None, slot }
     }
 
     /// The user or address that opened it.
@@ -87,6 +87,13 @@ impl Feed {
                 self.unchanged = None;
                 self.run_by(now);
             }
+        }
+    }
+
+    /// Repeats a result about nodes, whose warnings may have changed with the time.
+    pub(super) fn check_warnings(&mut self, now: Instant) {
+        if self.unchanged.as_ref().is_some_and(Inputs::has_tables) {
+            self.run_by(now);
         }
     }
 

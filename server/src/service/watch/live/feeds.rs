@@ -17,17 +17,21 @@ use super::member::{Key, Member};
 use super::quota::Quota;
 use super::run::{FeedId, Outcome, Run};
 use super::version::Retired;
+use crate::service::cpu_time::CpuMeter;
 use crate::service::query;
 use crate::service::watch::Error;
 
-/// A run counts as quick for this long.
+/// A run is slow once it has used this much CPU time.
 const QUICK: Duration = Duration::from_millis(50);
 
-/// The most concurrent quick runs. More would only wait for the query threads, and be charged for that time.
+/// A run is also slow once it has taken this long, as with `SLEEP`.
+const SLOW_AFTER: Duration = Duration::from_secs(1);
+
+/// The most runs that are younger than [`QUICK`]. More would only wait for the query threads.
 const QUICK_RUNS_MAX: usize = 2;
 
-/// At this many concurrent runs, a user starts only feeds whose last run was quick. That leaves it query slots.
-const USER_RUNS_MAX: usize = 8;
+/// The most slow runs of one user, so that it has query slots left. Its other slow feeds wait for their turn.
+const SLOW_RUNS_MAX: usize = 8;
 
 /// What a feed is charged for sending a change to one member. It leaves time for pushes if a result changes constantly.
 const DELIVERY_COST: Duration = Duration::from_micros(15);
@@ -47,6 +51,7 @@ pub(super) struct Feeds {
     running: BTreeMap<FeedId, Running>,
     budget: Budget,
     retired: Retired,
+    overdue_nodes: usize,
 }
 
 #[derive(Debug)]
@@ -54,7 +59,15 @@ struct Running {
     state: Arc<State>,
     position: Position,
     started_at: Instant,
-    _cancel: DropGuard,
+    cpu: CpuMeter,
+    /// Dropping it cancels the run.
+    guard: Option<DropGuard>,
+}
+
+impl Running {
+    fn is_slow(&self, now: Instant) -> bool {
+        self.cpu.total() >= QUICK || now - self.started_at >= SLOW_AFTER
+    }
 }
 
 /// The feeds that are due, in order. Some may have been removed since.
@@ -84,6 +97,7 @@ impl Feeds {
             running: BTreeMap::new(),
             budget: Budget::new(confirmed_at),
             retired: Retired::default(),
+            overdue_nodes: 0,
         }
     }
 
@@ -157,7 +171,7 @@ impl Feeds {
         }
         while self.quick_runs(now).count() < QUICK_RUNS_MAX {
             let busy = self.busy_owners();
-            let must_wait = |feed: &Feed| !feed.is_quick && busy.contains(&feed.owner());
+            let must_wait = |feed: &Feed| feed.is_slow && busy.contains(&feed.owner());
             let may_start = |id: &FeedId| !self.feeds.get(id).is_some_and(must_wait);
             let position = self.queue.0.iter().position(may_start)?;
             let id = self.queue.0.remove(position)?;
@@ -169,12 +183,13 @@ impl Feeds {
     }
 
     fn busy_owners(&self) -> Vec<&str> {
-        let mut owners: Vec<_> = self.running.keys().filter_map(|id| self.feeds.get(id)).map(Feed::owner).collect();
+        let slow = self.running.keys().filter_map(|id| self.feeds.get(id)).filter(|feed| feed.is_slow);
+        let mut owners: Vec<_> = slow.map(Feed::owner).collect();
         owners.sort_unstable();
-        owners.chunk_by(PartialEq::eq).filter(|runs| runs.len() >= USER_RUNS_MAX).map(|runs| runs[0]).collect()
+        owners.chunk_by(PartialEq::eq).filter(|runs| runs.len() >= SLOW_RUNS_MAX).map(|runs| runs[0]).collect()
     }
 
-    /// When each quick run becomes a slow one.
+    /// When each young run stops holding back the next.
     fn quick_runs(&self, now: Instant) -> impl Iterator<Item = Instant> {
         self.running.values().map(|running| running.started_at + QUICK).filter(move |until| *until > now)
     }
@@ -194,9 +209,8 @@ impl Feeds {
         };
         feed.phase = Phase::Running;
         let abandoned = CancellationToken::new();
-        let _cancel = abandoned.clone().drop_guard();
-        self.running
-            .insert(id, Running { state: Arc::clone(&self.state), position: self.position, started_at: now, _cancel });
+        let (state, cpu, guard) = (Arc::clone(&self.state), CpuMeter::default(), Some(abandoned.clone().drop_guard()));
+        self.running.insert(id, Running { state, position: self.position, started_at: now, cpu: cpu.clone(), guard });
         Some(Run {
             feed: id,
             query: Query::clone(&member.query),
@@ -204,14 +218,15 @@ impl Feeds {
             owner: Arc::clone(&member.owner),
             state: Arc::clone(&self.state),
             previous: feed.version(),
+            cpu,
             abandoned,
         })
     }
 
     pub(super) fn finish(&mut self, id: FeedId, Outcome { inputs, version }: Outcome, now: Instant) {
         let (Some(running), Some(feed)) = (self.running.remove(&id), self.feeds.get_mut(&id)) else { return };
-        let mut cost = now - running.started_at;
-        feed.is_quick = cost < QUICK;
+        let mut cost = running.cpu.total();
+        feed.is_slow = running.is_slow(now);
         feed.phase = Phase::Resting;
         let mut moved = Vec::new();
         match version {
@@ -234,7 +249,9 @@ impl Feeds {
                 }
             }
             // These say nothing about the statement or the other members. The feed is still due.
-            Err(Error::Query(query::Error::Killed(_) | query::Error::TooMany(_))) => cost = cost.max(RETRY_COST),
+            Err(Error::Query(query::Error::Killed(_) | query::Error::TooMany(_) | query::Error::Gone)) => {
+                cost = cost.max(RETRY_COST);
+            }
             Err(error) => {
                 // The cause may be gone for a member that has joined since, such as a table that it has just pushed.
                 moved.extend(feed.members.extract_if(.., |member| member.arrived_at > running.position.confirmed_at));
@@ -247,8 +264,29 @@ impl Feeds {
         }
     }
 
+    /// Marks the feeds whose runs have turned out to be slow, and cancels those beyond their owner's limit.
+    fn limit_slow_runs(&mut self, now: Instant) {
+        let slow = self.running.iter().filter(|(_, running)| running.is_slow(now));
+        for id in slow.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let Some(feed) = self.feeds.get(&id).filter(|feed| !feed.is_slow) else { continue };
+            if self.busy_owners().contains(&feed.owner()) {
+                self.running.entry(id).and_modify(|running| running.guard = None);
+            }
+            self.feeds.entry(id).and_modify(|feed| feed.is_slow = true);
+        }
+    }
+
+    /// Takes note of the number of overdue nodes. They become so without any change of the state.
+    pub(super) fn observe_overdue(&mut self, count: impl FnOnce(&State) -> usize, now: Instant) {
+        let count = count(&self.state);
+        if count > std::mem::replace(&mut self.overdue_nodes, count) {
+            self.feeds.values_mut().for_each(|feed| feed.check_warnings(now));
+        }
+    }
+
     /// Removes ended members and unused feeds, sends progress, and queues the feeds whose timers have expired.
     pub(super) fn sweep(&mut self, now: Instant) {
+        self.limit_slow_runs(now);
         self.feeds.retain(|id, feed| {
             feed.remove_ended(now);
             feed.send_progress(self.position, now);

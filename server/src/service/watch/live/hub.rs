@@ -60,6 +60,7 @@ async fn serve(
     while !feeds.is_empty() {
         let now = Instant::now();
         if now >= sweep_at {
+            feeds.observe_overdue(|state| queries.overdue_nodes(state), now);
             feeds.sweep(now);
             quotas.update_metrics();
             sweep_at = now + SWEEP_INTERVAL;

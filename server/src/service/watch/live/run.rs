@@ -13,6 +13,7 @@ use super::inline_if_small;
 use super::quota::Quota;
 use super::version::Version;
 use crate::service::auth::principal::Requester;
+use crate::service::cpu_time::CpuMeter;
 use crate::service::query::{self, QueryService};
 use crate::service::watch::{Error, result};
 
@@ -26,7 +27,8 @@ pub(super) struct Run {
     pub(super) owner: Arc<str>,
     pub(super) state: Arc<State>,
     pub(super) previous: Option<Arc<Version>>,
-    /// Cancelled when the feed has no members left.
+    pub(super) cpu: CpuMeter,
+    /// Cancelled when the feed has no members left, or must wait for its turn.
     pub(super) abandoned: CancellationToken,
 }
 
@@ -52,14 +54,15 @@ impl Run {
     }
 
     async fn version(self, queries: &QueryService, memory: Arc<Quota>, trace: &Trace) -> Result<Arc<Version>, Error> {
-        let Self { query, requester, owner, state, previous, .. } = self;
-        let (head, mut parts) = queries.execute_traced(query, requester, state, trace).await?.head().await?;
+        let Self { query, requester, owner, state, previous, cpu, .. } = self;
+        let (head, mut parts) = queries.execute_traced(query, requester, &cpu, state, trace).await?.head().await?;
         let (batches, footer) = result::collect(&mut parts).await?;
         let summary = Summary { header: head.header, footer };
         drop(parts);
         let previous_bytes = previous.as_ref().map_or(0, |previous| previous.memory.amount);
         let bytes = previous_bytes.max(batches.iter().map(RecordBatch::get_array_memory_size).sum());
         let admit = move |bytes| memory.reserve(&owner, bytes);
-        inline_if_small(bytes, move || Version::after(previous, (&head.schema, &batches), summary, &admit)).await
+        let compare = move || Version::after(previous, (&head.schema, &batches), summary, &admit);
+        inline_if_small(bytes, move || cpu.measure(compare)).await
     }
 }

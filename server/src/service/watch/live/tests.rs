@@ -17,6 +17,7 @@ use super::mailbox::{Mailbox, Update};
 use super::run::Run;
 use super::version::Retired;
 use super::*;
+use crate::service::cpu_time::CpuMeter;
 use crate::service::watch::result;
 
 /// Writes a piece for each row, and then the form.
@@ -129,8 +130,8 @@ impl Rig {
 
     async fn query(&self, sql: &str) -> Vec<String> {
         let (query, requester) = request(sql);
-        let result =
-            self.queries.execute_traced(query, requester, Arc::new(self.state.clone()), &Trace::default()).await;
+        let (cpu, state) = (CpuMeter::default(), Arc::new(self.state.clone()));
+        let result = self.queries.execute_traced(query, requester, &cpu, state, &Trace::default()).await;
         let (_, mut parts) = result.unwrap().head().await.unwrap();
         result::collect(&mut parts).await.unwrap().0.iter().flat_map(texts).collect()
     }
@@ -314,15 +315,69 @@ async fn limit_refuses_new_queries_but_neither_new_followers_nor_growth() {
 }
 
 #[tokio::test]
-async fn slow_runs_of_one_user_do_not_block_another() {
+async fn slow_runs_are_limited_for_each_user_and_delay_no_quick_one() {
     let mut rig = Rig::new().await;
     let slow: Vec<_> = (0..20).map(|number| rig.join(&format!("SELECT SLEEP(60), {number}"))).collect();
-    let _other = rig.join_from("other", "SELECT 1");
-    let runs: Vec<_> = (0..30).filter_map(|second| rig.feeds.next_run(rig.now + Duration::from_secs(second))).collect();
-    assert_eq!((runs.len(), runs[8].query.sql.as_str()), (9, "SELECT 1"));
+    let runs: Vec<_> = (0..20).filter_map(|second| rig.feeds.next_run(rig.now + Duration::from_secs(second))).collect();
+    rig.now += Duration::from_secs(20);
+    rig.feeds.sweep(rig.now);
+    let (cancelled, running): (Vec<_>, Vec<_>) = runs.into_iter().partition(|run| run.abandoned.is_cancelled());
+    assert_eq!((cancelled.len(), running.len()), (12, 8));
+    for run in cancelled {
+        rig.finish(run).await;
+    }
+
+    let quick = [rig.join("SELECT 1"), rig.join_from("other", "SELECT 2")];
+    assert_eq!(rig.runs_after(0).await, 2);
+    assert!(quick.iter().all(|mailbox| take(mailbox).is_some()));
+    assert!(slow.iter().all(|mailbox| take(mailbox).is_none()));
     drop(slow);
     rig.feeds.sweep(rig.now);
-    assert_eq!(runs.iter().filter(|run| run.abandoned.is_cancelled()).count(), 8);
+    assert!(running.iter().all(|run| run.abandoned.is_cancelled()));
+}
+
+#[tokio::test]
+async fn pause_during_a_run_is_not_charged_to_the_feed() {
+    let mut rig = Rig::new().await;
+    rig.push(1, table("endpoints", &[("a", 1, 0.0)]));
+    let mailbox = rig.join("SELECT port FROM cluster_endpoints");
+    rig.runs_after(0).await;
+    rig.push(1, table("endpoints", &[("a", 2, 0.0)]));
+    let run = rig.feeds.next_run(rig.now).unwrap();
+    rig.now += Duration::from_secs(20);
+    rig.finish(run).await;
+    assert!(take(&mailbox).is_some());
+    assert!(rig.feeds.wake_at(rig.now).unwrap() - rig.now < Duration::from_secs(2));
+}
+
+#[tokio::test]
+async fn results_about_nodes_are_repeated_when_another_node_becomes_overdue() {
+    let mut rig = Rig::new().await;
+    rig.push(1, table("endpoints", &[("a", 1, 0.0)]));
+    let _followers = ["SELECT port FROM cluster_endpoints", "SELECT 1"].map(|sql| rig.join(sql));
+    assert_eq!(rig.runs_after(0).await, 2);
+    for (overdue, runs) in [(0, 0), (1, 1), (1, 0), (0, 0), (2, 1)] {
+        rig.feeds.observe_overdue(|_| overdue, rig.now);
+        assert_eq!(rig.runs_after(250).await, runs);
+    }
+}
+
+#[tokio::test]
+async fn volatile_subqueries_and_server_variables_keep_a_timer() {
+    for sql in [
+        "SELECT (SELECT RAND())",
+        "SELECT (SELECT UUID() FROM cluster_endpoints i WHERE i.port = o.port LIMIT 1) FROM cluster_endpoints o",
+        "SELECT port FROM cluster_endpoints o WHERE port > (SELECT (SELECT RAND() + o.cpu))",
+        "SELECT (SELECT NOW() FROM cluster_endpoints i WHERE i.port >= o.port LIMIT 1) FROM cluster_endpoints o",
+        "SELECT @@global.result_rows_max",
+    ] {
+        let mut rig = Rig::new().await;
+        rig.push(1, table("endpoints", &[("a", 1, 0.0)]));
+        let mailbox = rig.join(sql);
+        rig.runs_after(0).await;
+        assert!(take(&mailbox).is_some(), "{sql}");
+        assert!(rig.runs_after(1000).await > 0, "{sql}");
+    }
 }
 
 #[test]
