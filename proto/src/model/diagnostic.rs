@@ -154,7 +154,7 @@ codes! {
         LocalTableEmpty "local_table_empty" "The query reads `T`, but only `cluster_T` has rows.",
         FindingsIncomplete "findings_incomplete" "Findings are missing, hidden or out of date.",
         DataMissing "data_missing" "A source lacks data, for a reason without a code of its own.",
-        Truncated "truncated" "A source has more rows than `rows_max`.",
+        Truncated "truncated" "A source has published only a part of a table, such as its first `rows_max` rows.",
         MissingPrivilege "missing_privilege" "The monitoring account cannot read the data.",
         MissingExtension "missing_extension" "The database lacks an extension that provides the data.",
         ReadOnlyAccount "read_only_account" "The monitoring account cannot change settings.",

@@ -108,8 +108,8 @@ async fn slow_locked_or_forbidden_objects_do_not_block_the_rows_of_other_objects
     let mut monitor = Monitor::start(&node("n", &url, "").replace("'30s'", "'10s'")).await?;
 
     let size = server.query("SELECT sum(pg_total_relation_size(relid)) FROM pg_partition_tree('parent')")?;
-    let sizes =
-        "SELECT table_name, total_bytes FROM cluster_table_sizes WHERE table_name IN ('locked', 'parent') ORDER BY 1";
+    let sizes = "SELECT table_name, total_bytes FROM cluster_table_sizes \
+        WHERE table_name IN ('locked', 'parent', 'leaf', 'branch', 'twig') ORDER BY 1";
     monitor.expect(sizes, &format!("locked NULL\nparent {size}")).await;
     let sequences = "SELECT sequence_name, column_name, remaining FROM cluster_sequence_usage ORDER BY 1";
     monitor.expect(sequences, "b_id_seq b_id 7\nhidden NULL NULL\nshared narrow 47483647").await;

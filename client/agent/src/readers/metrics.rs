@@ -37,7 +37,9 @@ impl Filter {
     /// Builds a source's filter. `usual` is the default allowlist.
     pub(crate) fn new(spec: &SourceSpec, usual: Option<&[&str]>) -> Self {
         let usual = usual.map(|names| names.iter().map(|name| (*name).to_owned()).collect());
-        Self { allow: spec.allow.clone().or(usual), deny: spec.deny.clone(), rows_max: spec.rows_max }
+        // The server has produced every sample anyway, so a default limit would not protect it.
+        let rows_max = spec.rows_max.unwrap_or(usize::MAX);
+        Self { allow: spec.allow.clone().or(usual), deny: spec.deny.clone(), rows_max }
     }
 
     fn takes(&self, name: &str) -> bool {

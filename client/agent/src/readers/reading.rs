@@ -18,27 +18,18 @@ impl Reading {
     ) {
         let mut table = Rows::of(schema);
         // Redaction is expensive, and one extra row suffices to notice the truncation.
-        let rows = rows.into_iter().take(spec.rows_max.saturating_add(1));
+        let rows = rows.into_iter().take(spec.rows_max().saturating_add(1));
         rows.for_each(|row| table.add_named(&redact::row(row, dialect, spec.redact)));
         let mut table = table.snapshot();
-        self.missing.extend(cut(&mut table, spec.rows_max));
+        self.missing.extend(cut(&mut table, schema.name, spec.rows_max()));
         self.tables.push(table);
     }
 }
 
-/// Truncates a table to `most` rows. Reports this only for tables that should be complete, not for top-N tables.
-fn cut(table: &mut TableSnapshot, most: usize) -> Option<Missing> {
-    let is_cut = table.rows.len() > most;
+/// Truncates a table to `most` rows, and reports it. `slow_query` is a log, which is meant to lose its oldest entries.
+fn cut(table: &mut TableSnapshot, name: &'static str, most: usize) -> Option<Missing> {
+    let is_cut = table.rows.len() > most && name != "slow_query";
     table.rows.truncate(most);
-    let lists = [
-        "processlist",
-        "transactions",
-        "lock_waits",
-        "table_activity",
-        "index_usage",
-        "client_errors",
-        "database_errors",
-    ];
-    let name = lists.into_iter().find(|name| table.schema.name.as_str() == *name).filter(|_| is_cut)?;
-    Some(Missing::new(name, format!("truncated to {most} rows"), "raise rows_max").with_code(DiagnosticCode::Truncated))
+    let missing = || Missing::new(name, format!("truncated to {most} rows"), "raise rows_max");
+    is_cut.then(|| missing().with_code(DiagnosticCode::Truncated))
 }

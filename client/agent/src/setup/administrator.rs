@@ -89,7 +89,7 @@ pub(super) struct Access {
     cert: Option<PathBuf>,
     key: Option<PathBuf>,
     timeout: Duration,
-    rows_max: usize,
+    rows_max: Option<usize>,
 }
 
 impl Access {

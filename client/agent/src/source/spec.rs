@@ -183,8 +183,7 @@ pub struct SourceSpec {
     #[serde(default = "yes")]
     pub redact: bool,
     /// The row limit per table. The most significant rows are kept.
-    #[serde(default = "rows_max")]
-    pub rows_max: usize,
+    pub rows_max: Option<usize>,
     /// The file of the database's slow query log, if it is on this host.
     pub slow_log: Option<PathBuf>,
     /// The database's configuration file, in which SET CONFIG persists changes.
@@ -359,6 +358,11 @@ impl Secret {
 }
 
 impl SourceSpec {
+    /// The row limit of a database's tables.
+    pub fn rows_max(&self) -> usize {
+        self.rows_max.unwrap_or(1_000)
+    }
+
     /// The time between reads of a table that is due every `polls` polls. The poll interval is capped at its default
     /// before multiplying, but the result is at least one poll interval.
     pub(crate) fn period(&self, polls: u32) -> Duration {
@@ -381,7 +385,7 @@ impl SourceSpec {
             timeout: timeout(),
             tables: None,
             redact: yes(),
-            rows_max: rows_max(),
+            rows_max: None,
             slow_log: None,
             config_file: None,
             allow: None,
@@ -502,10 +506,6 @@ fn cost_budget<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>
 
 fn yes() -> bool {
     true
-}
-
-fn rows_max() -> usize {
-    1_000
 }
 
 /// The shortest accepted interval or timeout.

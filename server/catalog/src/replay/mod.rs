@@ -118,6 +118,8 @@ since! {
         records_intent_of_pushes,
         /// A value that a restart of a database has undone is sent again.
         reapplies_after_restarts,
+        /// Any node's table is marked as stale if it is rejected, or if its publisher has ended a TTL ago.
+        marks_tables_of_all_nodes,
     }
 }
 

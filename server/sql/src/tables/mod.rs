@@ -33,6 +33,7 @@ pub(crate) mod schema_drift;
 pub(crate) mod stored_views;
 mod system_scan;
 pub mod tracking;
+mod truncation;
 pub mod unum;
 mod visibility;
 pub(crate) mod warnings;

@@ -20,7 +20,7 @@ use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 /// status.
 const LOCAL_TABLE_WARNINGS_MAX: usize = SESSION_WARNINGS_MAX / 2;
 
-/// The maximum number of nodes that are named as overdue, or as the cause of a column's widening to TEXT.
+/// The maximum number of nodes that are named as overdue or truncated, or as the cause of a column's widening to TEXT.
 pub(super) const NAMED_NODES_MAX: usize = 3;
 
 /// The time of a node's last push, as the end of a warning.

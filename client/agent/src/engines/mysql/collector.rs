@@ -78,7 +78,7 @@ pub(super) async fn run(
     })
     .await?;
     let mut is_running = true;
-    match querying(collector, stop, query(&mut conn, collector, (spec.rows_max, is_skipped), &mut is_running)).await {
+    match querying(collector, stop, query(&mut conn, collector, (spec.rows_max(), is_skipped), &mut is_running)).await {
         Err(failure) if is_running => {
             Err(failure.after_cancel(within(CLOSE_TIMEOUT, "KILL", kill(&own, conn.id())).await))
         }

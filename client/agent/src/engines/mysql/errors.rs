@@ -116,7 +116,7 @@ impl Errors {
                 self.next_read = Some(began + (began.elapsed() * PAUSE_FACTOR).min(spec.interval * PAUSE_POLLS_MAX));
                 let before = if now.failures < before.failures { Observed::default() } else { before };
                 for (labels, count) in attribute(&before, &mut now, parts.server.flavor) {
-                    self.add(labels, count, spec.rows_max);
+                    self.add(labels, count, spec.rows_max());
                 }
             }
             self.before = Some(now);

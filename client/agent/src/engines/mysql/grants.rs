@@ -196,7 +196,7 @@ impl MysqlAccounts {
         let mut statements: Vec<_> = privileges.iter().map(|privilege| grant(privilege, server)).collect();
         if server.flavor == Flavor::Mariadb {
             let mut denied = Vec::new();
-            sequences(&mut Parts { conn, server, table: "sequence_usage", missing: &mut denied }, self.spec.rows_max)
+            sequences(&mut Parts { conn, server, table: "sequence_usage", missing: &mut denied }, self.spec.rows_max())
                 .await?;
             match privileges.iter().any(|privilege| privilege == METADATA) {
                 true => statements.push(grant_all_sequences(server)),

@@ -273,7 +273,7 @@ impl Collectors {
             "wait_events" => workload::wait_events(parts.conn, parts.server.flavor).await?,
             "io_stats" => rows(parts.conn, workload::IO_STATS).await?,
             table if catalog::TABLES.contains(&table) => {
-                self.catalog.read(parts, self.context.spec(), self.spec.rows_max + 1).await?
+                self.catalog.read(parts, self.context.spec(), self.spec.rows_max() + 1).await?
             }
             _ => return Ok(None),
         }))
@@ -281,12 +281,12 @@ impl Collectors {
 
     /// The number of sessions and transactions to read. Lock chains need more of them than are published.
     fn sessions_max(&self) -> usize {
-        SESSIONS_MAX.max(self.spec.rows_max + 1)
+        SESSIONS_MAX.max(self.spec.rows_max() + 1)
     }
 
     /// The rows of a table that is built on the process list.
     async fn read_from_sessions(&mut self, parts: &mut Parts<'_>) -> Result<Option<Vec<Named>>, Error> {
-        let (most, sessions_max) = (self.spec.rows_max + 1, self.sessions_max());
+        let (most, sessions_max) = (self.spec.rows_max() + 1, self.sessions_max());
         let sessions =
             self.process_list.current(parts.conn, parts.server, &self.transactions.waiters, sessions_max).await?;
         match parts.table {
@@ -337,7 +337,7 @@ impl Collectors {
         if self.context.spec().plans && server.flavor != Flavor::Tidb {
             self.plans.offer_running(&active, &mut self.digests);
         }
-        self.samples.add(&active, Dialect::MySql, self.spec.rows_max, Instant::now());
+        self.samples.add(&active, Dialect::MySql, self.spec.rows_max(), Instant::now());
         Ok(())
     }
 }

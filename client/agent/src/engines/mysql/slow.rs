@@ -61,13 +61,13 @@ type Found = Result<(), Missing>;
 
 impl SlowQueries {
     pub(super) fn new(spec: &SourceSpec, program: &Program) -> Self {
-        let file = spec.slow_log.clone().map(|path| SlowFile::new(program, path, spec.rows_max));
+        let file = spec.slow_log.clone().map(|path| SlowFile::new(program, path, spec.rows_max()));
         Self {
             program: program.clone(),
             kept: VecDeque::new(),
             new: VecDeque::new(),
             file,
-            rows_max: spec.rows_max,
+            rows_max: spec.rows_max(),
             seen: None,
             throttle: Throttle::default(),
         }
@@ -80,7 +80,7 @@ impl SlowQueries {
         is_local: bool,
     ) -> Result<Result<TableSnapshot, Missing>, mysql_async::Error> {
         let fetched = self.fetch(session, spec, is_local).await?;
-        self.new.drain(..self.new.len().saturating_sub(spec.rows_max));
+        self.new.drain(..self.new.len().saturating_sub(spec.rows_max()));
         let has_digests = session.server.flavor == Flavor::Mysql && session.server.number >= 800;
         // A backlog is spread over several polls.
         let deadline = Instant::now() + spec.timeout / 4;
@@ -115,7 +115,7 @@ impl SlowQueries {
         let mut row = Rows::of(SLOW_QUERY);
         row.add_named(&redact::row(with_user(entry), Dialect::MySql, spec.redact));
         self.kept.extend(row.into_rows());
-        self.kept.drain(..self.kept.len().saturating_sub(spec.rows_max));
+        self.kept.drain(..self.kept.len().saturating_sub(spec.rows_max()));
     }
 
     fn table(&self) -> TableSnapshot {
@@ -180,7 +180,7 @@ impl SlowQueries {
         }
         let began = Instant::now();
         let count: Option<u64> = timed(conn.query_first("SELECT COUNT(*) FROM mysql.slow_log")).await?;
-        let (count, most) = (count.unwrap_or(0), spec.rows_max as u64);
+        let (count, most) = (count.unwrap_or(0), spec.rows_max() as u64);
         // A lower count means that the table was truncated.
         let seen = self.seen.filter(|seen| *seen <= count).unwrap_or(0).max(count.saturating_sub(most));
         if seen < count {

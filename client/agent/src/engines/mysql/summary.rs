@@ -116,14 +116,14 @@ impl Summary {
         spec: &SourceSpec,
         context: &Context,
     ) -> Result<TableSnapshot, Error> {
-        let update = self.prepared.update(parts.conn, spec.rows_max);
+        let update = self.prepared.update(parts.conn, spec.rows_max());
         let updated = parts.server.refusals.attempt("prepared statements", update).await;
         parts.or_missing("prepared statements", updated)?;
         let prepared = self.prepared.rows();
-        let (mut totals, changed) = self.read_totals(parts, spec.rows_max).await?;
+        let (mut totals, changed) = self.read_totals(parts, spec.rows_max()).await?;
         let digests = totals.rows.len();
         totals.rows.extend(prepared);
-        let poll = self.statements.poll(&totals.rows, spec.rows_max, Instant::now());
+        let poll = self.statements.poll(&totals.rows, spec.rows_max(), Instant::now());
         let mut details = totals.rows.split_off(digests);
         let prepared = details.len();
         details.extend(self.texts.complete(changed));
@@ -134,7 +134,7 @@ impl Summary {
             details.extend(self.texts.complete(found));
         }
         mark_collectors(&mut details, |row| context.is_collector(row));
-        self.texts.evict(&poll, 2 * spec.rows_max);
+        self.texts.evict(&poll, 2 * spec.rows_max());
         let table;
         (table, self.statements) = poll.finish(details, Dialect::MySql, spec.redact);
         self.totals = Some(totals);

@@ -53,7 +53,7 @@ pub(super) async fn run(
     let result = match privilege {
         Some(privilege) => Err(Failure::privileged(&account.user, &privilege)),
         None => {
-            let result = querying(collector, stop, query(&session, collector, is_show, spec.rows_max)).await;
+            let result = querying(collector, stop, query(&session, collector, is_show, spec.rows_max())).await;
             end(&login, &session, collector, result).await
         }
     };

@@ -249,7 +249,7 @@ impl Postgres {
 
     /// The highest-ranking rows of one of the [`TABLES`] in the session's database. `limit` applies to each query.
     async fn top_rows(&self, session: &Session, table: &str, limit: Duration) -> Result<Vec<Named>, Error> {
-        let (is_0_2, most) = (self.context.spec().compatibility == Some(Release::V0_2), self.spec.rows_max + 1);
+        let (is_0_2, most) = (self.context.spec().compatibility == Some(Release::V0_2), self.spec.rows_max() + 1);
         let selects = match table {
             "table_sizes" => vec![queries::table_sizes(is_0_2, most)],
             "table_activity" => vec![workload::table_activity(session.server.number, most)],
@@ -288,7 +288,7 @@ impl Postgres {
         let (listed, connected) = (self.list_databases(session).await?, connected(session).await?);
         let databases = &mut *self.databases.lock().await;
         let rows = self.read_in(session, databases, OWN, table, self.spec.timeout / 2).await?;
-        databases.store(table, OWN, Ok(rows), &session.server, self.spec.rows_max);
+        databases.store(table, OWN, Ok(rows), &session.server, self.spec.rows_max());
         databases.connected = connected;
         let mut known = std::mem::take(&mut databases.others);
         for row in listed.iter().filter(|row| text_ref(row, "is_own") != Some("t")) {
@@ -330,7 +330,7 @@ impl Postgres {
                 continue;
             };
             for table in &due {
-                databases.store(table, &name, Err(Missing::new(table, &error, "")), server, self.spec.rows_max);
+                databases.store(table, &name, Err(Missing::new(table, &error, "")), server, self.spec.rows_max());
             }
             let refusal = matches!(error, OpenError::Refused(_)).then(|| error.to_string());
             databases.others.entry(name).and_modify(|database| (database.due, database.refusal) = (due, refusal));
@@ -363,7 +363,7 @@ impl Postgres {
                     None => return Err(OpenError::Failed(error.into())),
                 },
             };
-            databases.store(table, name, result, &session.server, self.spec.rows_max);
+            databases.store(table, name, result, &session.server, self.spec.rows_max());
             due.remove(table);
         }
         session.close().await;

@@ -203,7 +203,7 @@ impl Postgres {
         limit: Duration,
     ) -> Result<(), Error> {
         let (mut listing, mut oids) = (Listing::new(), BTreeMap::<Name, String>::new());
-        for row in session.rows_within(&listing_sql(self.spec.rows_max + 1), limit).await? {
+        for row in session.rows_within(&listing_sql(self.spec.rows_max() + 1), limit).await? {
             let [oid, schema, table] =
                 ["oid", "nspname", "relname"].map(|column| text(&row, column).unwrap_or_default());
             // The name must not depend on the URL's database, which can differ between the servers that are compared.
@@ -211,7 +211,7 @@ impl Postgres {
             listing.insert(name.clone(), text(&row, "signature"));
             oids.insert(name, oid);
         }
-        let due = known.list(key, listing, self.spec.rows_max, |event| self.context.event(event));
+        let due = known.list(key, listing, self.spec.rows_max(), |event| self.context.event(event));
         let deadline = Instant::now() + self.spec.timeout / TIMEOUT_PARTS;
         for batch in due.chunks(BATCH_TABLES) {
             let list = batch.iter().map(|name| oids[name].as_str()).collect::<Vec<_>>().join(",");

@@ -55,8 +55,8 @@ pub(super) fn transactions(server: &Server, most: usize) -> String {
 }
 
 /// Selects the table sizes of the current database. Measuring a locked table would block, so its sizes are NULL and it
-/// is ranked by the planner's estimate. A partitioned table reports the sum of its partitions. `pg_partition_tree` is
-/// avoided because it locks the partitions. Release 0.2 omitted partitioned tables, and estimated a locked table's total.
+/// is ranked by the planner's estimate. A partitioned table has one row, with the sum of its partitions.
+/// `pg_partition_tree` is avoided because it locks them. Release 0.2 omitted partitioned tables, and estimated a locked table's total.
 ///
 /// Measuring a table opens it and examines each of its files. Apart from partitions, only the `most` largest tables are
 /// therefore measured, by the planner's estimate and the rows that were written since.
@@ -85,6 +85,6 @@ pub(super) fn table_sizes(is_0_2: bool, most: usize) -> String {
             CASE WHEN count(pages) = 0 THEN sum(index_bytes) END AS index_bytes, \
             sum(coalesce(data_bytes + index_bytes, pages * current_setting('block_size')::int, 0)) AS rank FROM sizes GROUP BY oid) s \
     JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_am a ON a.oid = c.relam \
-    WHERE NOT ({is_0_2} AND c.relkind = 'p') ORDER BY rank DESC, c.oid"
+    WHERE CASE WHEN {is_0_2} THEN c.relkind <> 'p' ELSE NOT c.relispartition END ORDER BY rank DESC, c.oid"
     )
 }

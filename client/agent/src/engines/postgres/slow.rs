@@ -33,7 +33,7 @@ impl SlowQueries {
     /// Updates the durations of running statements, and records those that have ended.
     pub(super) async fn observe(&mut self, session: &Session, spec: &SourceSpec) -> Result<(), tokio_postgres::Error> {
         let pids = self.running.keys().filter_map(|key| key.split(' ').next()).collect::<Vec<_>>().join(",");
-        let found = session.rows(&queries::slow(&session.server, &pids, THRESHOLD, spec.rows_max)).await?;
+        let found = session.rows(&queries::slow(&session.server, &pids, THRESHOLD, spec.rows_max())).await?;
         let mut ended = std::mem::take(&mut self.running);
         for row in found {
             let key = text(&row, "key").unwrap_or_default();
@@ -53,7 +53,7 @@ impl SlowQueries {
             target.extend(rows.into_rows().pop().map(|row| (key, row)));
         }
         self.ended.extend(ended.into_values());
-        self.ended.drain(..self.ended.len().saturating_sub(spec.rows_max));
+        self.ended.drain(..self.ended.len().saturating_sub(spec.rows_max()));
         Ok(())
     }
 

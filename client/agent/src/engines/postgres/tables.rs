@@ -28,7 +28,7 @@ impl Postgres {
         table: &'static str,
         reading: &mut Reading,
     ) -> Result<(), Error> {
-        let most = self.spec.rows_max + 1;
+        let most = self.spec.rows_max() + 1;
         match table {
             "processlist" => *waits = self.read_sessions(session, memory, reading).await?,
             "transactions" => {
@@ -72,8 +72,8 @@ impl Postgres {
         memory: &mut Memory,
         reading: &mut Reading,
     ) -> Result<Option<Waits>, Error> {
-        let mut rows = session.rows(&queries::processlist(session.server.number, self.spec.rows_max + 1)).await?;
-        let may_wait = rows.len() > self.spec.rows_max
+        let mut rows = session.rows(&queries::processlist(session.server.number, self.spec.rows_max() + 1)).await?;
+        let may_wait = rows.len() > self.spec.rows_max()
             || rows.iter().any(|row| text_ref(row, "wait").is_some_and(|wait| wait.starts_with("Lock: ")));
         let mut waits = (!may_wait).then(Waits::default);
         if may_wait && !memory.failures.is_paused(BLOCKERS, Instant::now()) {
@@ -193,7 +193,7 @@ impl Postgres {
     pub(super) async fn sample_with(&self, session: &Session, samples: &mut Samples) -> Result<(), Error> {
         samples.begin();
         let sessions = session.rows(&workload::active_sessions(&session.server)).await?;
-        samples.add(&sessions, Dialect::Postgres, self.spec.rows_max, Instant::now());
+        samples.add(&sessions, Dialect::Postgres, self.spec.rows_max(), Instant::now());
         Ok(())
     }
 }

@@ -208,7 +208,7 @@ impl Source for Redis {
         let Some(mut connection) = self.connection.lock().await.clone() else { return };
         let samples = &mut *self.samples.lock().await;
         if samples.is_running()
-            && let Err(error) = sessions::sample(&mut connection, &self.refusals, samples, self.spec.rows_max).await
+            && let Err(error) = sessions::sample(&mut connection, &self.refusals, samples, self.spec.rows_max()).await
         {
             tracing::debug!(why = error_text(&error), "sampling stops until the next poll");
         }

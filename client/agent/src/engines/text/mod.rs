@@ -78,7 +78,6 @@ struct TextSource {
     cluster_types: OnceLock<ColumnTypes>,
     empty_warning: Once,
     stderr_warning: Once,
-    truncation_warning: Once,
 }
 
 #[derive(Debug)]
@@ -134,7 +133,6 @@ impl TextSource {
             cluster_types: OnceLock::new(),
             empty_warning: Once::new(),
             stderr_warning: Once::new(),
-            truncation_warning: Once::new(),
         })
     }
 
@@ -145,14 +143,14 @@ impl TextSource {
                 let ended = commands.run(command, &[], Vec::new(), TEXT_BYTES_MAX, self.spec.timeout).await?;
                 let stderr = ended.error.clone();
                 let output = ended.output_of_success()?;
-                if output.len() <= TEXT_BYTES_MAX {
-                    let table = self.parsed(output, None).await;
-                    self.warn_of_stderr(&stderr, matches!(&table, Ok(Some(table)) if !table.rows.is_empty()));
-                    return table;
+                if output.len() > TEXT_BYTES_MAX {
+                    return Err(format!(
+                        "the output has more than {TEXT_BYTES_MAX} bytes; print less, or pipe it to `unum push`"
+                    ));
                 }
-                let cut = format!("the output is cut at {TEXT_BYTES_MAX} bytes; print less, or pipe it to `unum push`");
-                self.truncation_warning.call_once(|| tracing::warn!(table = self.table, "{cut}"));
-                self.parsed(output, None).await.map_err(|why| format!("{cut} ({why})"))
+                let table = self.parsed(output, None).await;
+                self.warn_of_stderr(&stderr, matches!(&table, Ok(Some(table)) if !table.rows.is_empty()));
+                table
             }
             From::File(known) => {
                 let File { shared: file, last } = &mut *known.lock().await;

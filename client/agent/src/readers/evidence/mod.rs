@@ -84,10 +84,10 @@ impl Evidence {
             started_at_us: now_us(),
             utc_offset_s: None,
             last_entry_us: 0,
-            log: Recent::new(LOG_ROWS_MAX.min(spec.rows_max)),
-            events: Recent::new(EVENTS_MAX.min(spec.rows_max)),
-            errors: Errors::new(spec.rows_max),
-            plans: Plans::new(spec.rows_max),
+            log: Recent::new(LOG_ROWS_MAX.min(spec.rows_max())),
+            events: Recent::new(EVENTS_MAX.min(spec.rows_max())),
+            errors: Errors::new(spec.rows_max()),
+            plans: Plans::new(spec.rows_max()),
         }
     }
 

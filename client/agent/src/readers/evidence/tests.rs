@@ -7,7 +7,7 @@ fn redis_format() -> &'static LogFormat {
 }
 
 fn evidence(rows_max: usize) -> Evidence {
-    Evidence::new(&SourceSpec { rows_max, ..SourceSpec::new(Kind::Postgres) }, Dialect::Postgres, true)
+    Evidence::new(&SourceSpec { rows_max: Some(rows_max), ..SourceSpec::new(Kind::Postgres) }, Dialect::Postgres, true)
 }
 
 fn column(evidence: &mut Evidence, table: &str, name: &str) -> Vec<Value> {

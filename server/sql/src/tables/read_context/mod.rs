@@ -324,6 +324,7 @@ impl ReadContext {
         warnings.extend(findings.map(|message| Diagnostic::new(DiagnosticCode::FindingsIncomplete, message)));
         warnings.extend(super::schema_drift::warning(self, tables));
         warnings.extend(self.overdue_warnings(tables));
+        warnings.extend(self.truncation_warnings(tables));
         if nodes_up != nodes_total {
             warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));
         }

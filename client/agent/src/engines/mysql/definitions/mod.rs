@@ -67,7 +67,7 @@ pub(super) async fn read(
     known.retain(|database| listings.contains_key(database));
     let deadline = Instant::now() + spec.timeout / TIMEOUT_PARTS;
     for (database, listing) in listings {
-        let due = known.list(&database, listing, spec.rows_max, |event| context.event(event));
+        let due = known.list(&database, listing, spec.rows_max(), |event| context.event(event));
         for batch in due.chunks(BATCH_TABLES) {
             if Instant::now() >= deadline {
                 break;

@@ -216,7 +216,7 @@ impl Tidb {
             }
             _ => {
                 let Some(schema) = current::table(table) else { return Ok(None) };
-                let most = self.spec.rows_max + 1;
+                let most = self.spec.rows_max() + 1;
                 let found = match table {
                     "lock_waits" => {
                         Some(self.locks.waits(conn, &server.user, &self.storage, most, &mut reading.missing).await?)

@@ -52,7 +52,7 @@ impl SlowLog {
             if read.is_ok() || self.reads_file == Some(true) {
                 self.reads_file = Some(true);
                 let columns = views.columns(conn, "SLOW_QUERY").await?;
-                let entries = self.queries.take_new(spec.rows_max).map(|entry| with_defaults(entry, columns)).collect();
+                let entries = self.queries.take_new(spec.rows_max()).map(|entry| with_defaults(entry, columns)).collect();
                 let table = self.queries.table_with(entries, spec);
                 return Ok(read.map(|()| table));
             }
@@ -68,7 +68,7 @@ impl SlowLog {
             format!("WHERE Time >= FROM_UNIXTIME({seconds}.{micros:06}) AND Time <= FROM_UNIXTIME({until})")
         });
         let began = Instant::now();
-        let mut found = rows(conn, &format!("{select} {filter} ORDER BY Time DESC LIMIT {}", spec.rows_max)).await?;
+        let mut found = rows(conn, &format!("{select} {filter} ORDER BY Time DESC LIMIT {}", spec.rows_max())).await?;
         self.throttle.rest_after(began, spec.interval * REST_INTERVALS_MAX);
         let newest = found.first().and_then(|row| number(row, "time"));
         self.newest_us = newest.map(|seconds| (seconds * 1e6).round() as i64).or(self.newest_us);

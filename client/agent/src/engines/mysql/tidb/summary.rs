@@ -49,7 +49,7 @@ impl Summary {
         context: &Context,
     ) -> Result<TableSnapshot, Error> {
         self.read_totals(conn, views).await?;
-        let poll = self.statements.poll(&self.windows.totals(), spec.rows_max, Instant::now());
+        let poll = self.statements.poll(&self.windows.totals(), spec.rows_max(), Instant::now());
         let mut details = Vec::new();
         let (view, windows) = match self.unread_since {
             Some(start) => (HISTORY, format!(" AND {}", since(start))),

@@ -34,7 +34,7 @@ pub(super) async fn read(
     table: &'static PublishedTable,
     spec: &SourceSpec,
 ) -> Result<Option<Vec<Named>>, Error> {
-    let most = spec.rows_max + 1;
+    let most = spec.rows_max() + 1;
     let limit = format!("LIMIT {most}");
     let found = match table.name {
         "processlist" => view(conn, views, "PROCESSLIST", table, &busiest_sessions(most)).await?,

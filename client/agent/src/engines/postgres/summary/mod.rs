@@ -45,7 +45,7 @@ impl Summary {
         let mut counters = session.rows(&sql).await?;
         let list = counters.iter().find_map(|row| text_ref(row, "totals")).unwrap_or_default();
         let totals: Vec<Named> = entries(list, &TOTALS_FIELDS).collect();
-        let mut poll = self.statements.poll(&totals, spec.rows_max, Instant::now());
+        let mut poll = self.statements.poll(&totals, spec.rows_max(), Instant::now());
         let gap = self.texts.update(session, extension, &mut poll, failures, spec.redact).await?;
 
         // A statement that waits for its text stays in the row of other statements, unless texts cannot be read.
