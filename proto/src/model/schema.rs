@@ -42,7 +42,7 @@ impl TryFrom<Unchecked> for TableSchema {
     type Error = Invalid;
 
     fn try_from(Unchecked { name, columns }: Unchecked) -> Result<Self, Invalid> {
-        Self::new(name, columns)
+        Self::stored(name, columns)
     }
 }
 
@@ -52,10 +52,23 @@ impl TableSchema {
     /// # Errors
     /// If there are no columns or more than 512, a column name is repeated, or a comment exceeds 256 characters.
     pub fn new(name: TableName, columns: Vec<Column>) -> Result<Self, Invalid> {
+        Self::within(COLUMNS_MAX, name, columns)
+    }
+
+    /// Like [`Self::new`], with room for the column that the history adds to a table with counters.
+    ///
+    /// # Errors
+    /// As for [`Self::new`].
+    #[doc(hidden)]
+    pub fn stored(name: TableName, columns: Vec<Column>) -> Result<Self, Invalid> {
+        Self::within(COLUMNS_MAX + 1, name, columns)
+    }
+
+    fn within(columns_max: usize, name: TableName, columns: Vec<Column>) -> Result<Self, Invalid> {
         if columns.is_empty() {
             return Err(Invalid::new(format!("table {name} has no columns"), "define at least one"));
         }
-        at_most(format_args!("table {name}"), columns.len(), COLUMNS_MAX, "columns")?;
+        at_most(format_args!("table {name}"), columns.len(), columns_max, "columns")?;
         let mut seen = BTreeSet::new();
         for column in &columns {
             if !seen.insert(&column.name) {

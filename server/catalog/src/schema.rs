@@ -103,11 +103,11 @@ impl KnownSchema {
         typed
     }
 
-    /// A copy with one more column, unless the name is taken or the table is at its limit.
+    /// A copy with one more column, unless the name is taken.
     pub(super) fn with_column(&self, column: Column) -> Option<Self> {
         let columns = self.schema.columns.iter().cloned().chain([column]).collect();
         let facts = self.facts.iter().cloned().chain([ColumnFacts { has_type: true, widened: None }]).collect();
-        Some(Self { schema: TableSchema::new(self.name.clone(), columns).ok()?, facts })
+        Some(Self { schema: TableSchema::stored(self.name.clone(), columns).ok()?, facts })
     }
 
     /// The schema after a push adds or widens columns, or `None` if it is unchanged. Fails at the column limit.

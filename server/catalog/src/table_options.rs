@@ -4,6 +4,7 @@
 //! that is created again starts without them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use unum_proto::model::{CONFIG_TABLE, ColumnName, DECLARATIONS_TABLE, DataType, NodeKey, NodeName, TableName};
 use unum_proto::stored::{ReserveTable, SetTableKeys};
@@ -11,7 +12,7 @@ pub use unum_proto::stored::{TableKeys, TableOptions};
 
 use crate::apply::{ResendScope, Transition};
 use crate::rbac::{AUDIT_TABLE, Denied, Privilege, Rights};
-use crate::{State, TABLES_MAX};
+use crate::{State, TABLES_MAX, Table};
 
 /// The maximum number of node types that share a reserved table.
 const NODE_TYPES_MAX: usize = 64;
@@ -63,8 +64,9 @@ impl State {
         Ok(())
     }
 
-    /// The columns of a table that its nodes with rows are known not to publish.
-    fn unpublished_columns(&self, name: &TableName) -> Vec<ColumnName> {
+    /// The columns of a table that its nodes with rows are known not to publish, or that had values only `before` an
+    /// eviction. A node that has not pushed since a column was added is not known to omit it.
+    fn unpublished_columns(&self, name: &TableName, before: Option<&Table>) -> Vec<ColumnName> {
         let table = &self.tables[name];
         let nodes = Vec::from_iter(table.snapshots.keys().filter(|node| table.held_by(node).rows > 0));
         let is_omitted = |column: &&ColumnName| {
@@ -72,7 +74,8 @@ impl State {
                 self.omitted_columns(node, name)
                     .is_some_and(|omitted| omitted.names.iter().any(|own| own == column.as_str()))
             };
-            !nodes.is_empty() && nodes.iter().all(omits) && table.is_unused(Some(column))
+            let was_of_others = |before: &Table| !before.is_unused(Some(column)) && !self.is_declared_key(name, column);
+            !nodes.is_empty() && (nodes.iter().all(omits) || before.is_some_and(was_of_others)) && table.is_unused(Some(column))
         };
         table.schema.columns.iter().map(|column| &column.name).filter(is_omitted).cloned().collect()
     }
@@ -150,14 +153,18 @@ impl Transition<'_> {
 
     /// Deletes the rows of `nodes`, and undoes their effects on the columns.
     fn evict(&mut self, name: &TableName, nodes: &[NodeKey]) -> Result<(), String> {
+        let before = Arc::clone(&self.state.tables[name]);
         nodes.iter().for_each(|node| self.remove_rows(node, name));
-        // The next push of an owner declares its own again.
         self.edit_table_options(name, |options| options.declared = None);
+        let is_guarded = self.state.apply_rules().guards_declarations();
+        if is_guarded {
+            self.declare_again(name);
+        }
         if self.state.tables[name].snapshots.is_empty() {
             self.remove_table(name);
             return Ok(());
         }
-        for column in self.state.unpublished_columns(name) {
+        for column in self.state.unpublished_columns(name, is_guarded.then_some(&before)) {
             if self.state.tables[name].schema.columns.len() > 1 {
                 self.drop_column(name, &column, true, ResendScope::All)?;
             }

@@ -137,6 +137,11 @@ impl Fixture {
 
     /// Applies a statement to the catalog with full permissions.
     pub(crate) fn change(&mut self, sql: &str) {
+        let outcome = self.try_change(sql);
+        assert!(matches!(outcome, Outcome::Changed(Ok(_))), "{sql}: {outcome:?}");
+    }
+
+    pub(crate) fn try_change(&mut self, sql: &str) -> Outcome {
         let own = "unum/unum_1";
         let request = Request { sql, parameters: &[], session: &self.session, own, user: "root", query_id: 7.into() };
         let prepared = self.engine.prepare(&request).unwrap_or_else(|e| panic!("{sql}: {e}"));
@@ -150,8 +155,8 @@ impl Fixture {
             _ => panic!("{sql} is not a catalog change"),
         };
         let outcome = state.apply(at, change).outcome;
-        assert!(matches!(outcome, Outcome::Changed(Ok(_))), "{sql}: {outcome:?}");
         self.state = Arc::new(state);
+        outcome
     }
 
     /// Runs later statements as `user` with the given active roles.

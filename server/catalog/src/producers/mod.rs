@@ -10,7 +10,7 @@
 mod ended;
 mod sampled;
 
-use unum_proto::model::{DECLARATIONS_TABLE, NodeKey, TableDeclaration, TableName};
+use unum_proto::model::{ColumnName, DECLARATIONS_TABLE, NodeKey, TableDeclaration, TableName};
 use unum_proto::stored::{Producer, TableKeys};
 
 pub(crate) use self::ended::Ended;
@@ -28,6 +28,11 @@ pub(crate) struct Produced {
 impl State {
     fn producer(&self, node: &NodeKey, table: &TableName) -> Option<&Producer> {
         self.producers.get(&(node.clone(), table.clone())).map(|record| record.value())
+    }
+
+    pub(crate) fn is_declared_key(&self, table: &TableName, column: &ColumnName) -> bool {
+        let declared = self.table_options(table).and_then(|options| options.declared.as_ref());
+        declared.is_some_and(|keys| keys.key.iter().any(|own| own == column.as_str()))
     }
 
     /// The tables of a push, or none if it cannot concern a producer.
@@ -91,9 +96,7 @@ impl Transition<'_> {
             self.discard_ended_rows(node, table, known);
         }
         if known.is_none() || self.state.table_options(table).is_none_or(|options| options.declared.is_none()) {
-            let [key, counters] =
-                [&declaration.key, &declaration.counters].map(|all| all.iter().map(ToString::to_string).collect());
-            self.edit_table_options(table, |options| options.declared = Some(TableKeys { key, counters }));
+            self.declare(declaration);
         }
         let producer = known.unwrap_or_else(|| Producer {
             process: declaration.process.clone(),
@@ -102,6 +105,41 @@ impl Transition<'_> {
             ..Producer::default()
         });
         Some(Producer { epoch, is_partial: declaration.is_partial, is_final: declaration.is_last, ..producer })
+    }
+
+    /// Makes a process's declaration that of its table.
+    fn declare(&mut self, declaration: &TableDeclaration) {
+        let name = &declaration.table;
+        let [key, counters] =
+            [&declaration.key, &declaration.counters].map(|all| all.iter().map(ToString::to_string).collect());
+        let mut keys = TableKeys { key, counters };
+        let earlier = self.state.table_options(name).and_then(|options| options.declared.as_ref());
+        let is_guarded = self.state.apply_rules().guards_declarations();
+        if let Some((earlier, table)) = earlier.zip(self.state.tables.get(name)).filter(|_| is_guarded) {
+            // An unknown column may come with a later row. It may also be misspelled, so it displaces nothing.
+            let exists = |column: &String| table.schema.position(column).is_some();
+            if !keys.key.iter().all(exists) && earlier.key.iter().all(exists) {
+                keys.key.clone_from(&earlier.key);
+            }
+            if !keys.counters.iter().all(exists) {
+                let kept = earlier.counters.iter().filter(|column| exists(column) && !keys.counters.contains(column));
+                keys.counters.extend(kept.cloned().collect::<Vec<_>>());
+            }
+            keys.counters.retain(|column| !keys.key.contains(column));
+        }
+        self.edit_table_options(name, |options| options.declared = Some(keys));
+    }
+
+    /// Repeats the declarations of a table's processes, in the order in which they started.
+    pub(crate) fn declare_again(&mut self, table: &TableName) {
+        let state = &*self.state;
+        let nodes = state.tables[table].snapshots.keys();
+        let mut nodes = Vec::from_iter(nodes.filter_map(|node| Some((state.producer(node, table)?.since_revision, node))));
+        nodes.sort();
+        let declarations = nodes.into_iter().flat_map(|(_, node)| state.declarations_of(node));
+        for declaration in Vec::from_iter(declarations.filter(|declaration| declaration.table == *table)) {
+            self.declare(&declaration);
+        }
     }
 
     /// Call this before a node's rows are deleted.

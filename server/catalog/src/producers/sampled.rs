@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use unum_proto::model::limits::COLUMNS_MAX;
 use unum_proto::model::{Column, DataType, NodeKey, PackedRowsBuilder, TableName, TableSchema, ValueRef};
 use unum_proto::stored::{EndedRows, Producer};
 
@@ -83,7 +84,8 @@ impl State {
     /// What a sample stores for a table, if that differs from the table itself. It copies the rows.
     pub fn table_with_marks(&self, table: &Table, sample: u64) -> Option<Table> {
         let name = &table.schema.name;
-        if !self.has_declared_counters(name) {
+        let has_room = table.schema.columns.len() < COLUMNS_MAX || self.apply_rules().guards_declarations();
+        if !self.has_declared_counters(name) || !has_room {
             return None;
         }
         let schema = table.schema.with_column(Column {

@@ -120,6 +120,9 @@ since! {
         reapplies_after_restarts,
         /// Any node's table is marked as stale if it is rejected, or if its publisher has ended a TTL ago.
         marks_tables_of_all_nodes,
+        /// A table's declared key and counters survive a reservation, a misspelled declaration and `DROP COLUMN`, and
+        /// the history has its marks however wide it is.
+        guards_declarations,
     }
 }
 

@@ -60,6 +60,8 @@ struct Interval<'a> {
     /// The rows of the previous step, and the names of their variables.
     before: &'a [RowId],
     names_before: OnceCell<HashSet<&'a str>>,
+    /// Whether a row in `before` belongs to no process that has declared it.
+    has_unmarked: OnceCell<bool>,
     /// The two readings may come from different servers.
     is_replaced: bool,
     /// All counters are known to have restarted.
@@ -229,6 +231,7 @@ impl<'a> Interval<'a> {
             step,
             before,
             names_before: OnceCell::new(),
+            has_unmarked: OnceCell::new(),
             is_replaced: happened(Cause::Replacement),
             was_reset: happened(Cause::Restart) || (is_statements && happened(Cause::StatementsReset)),
             is_uncertain: !is_statements && happened(Cause::PartialReset),
@@ -286,7 +289,10 @@ impl<'a> Interval<'a> {
     /// Whether a row that was absent from the previous sample accumulated all of its counts in this interval.
     fn started_from_zero(&self, row: RowId, was_renamed: bool) -> bool {
         if let Some(mark) = processes::mark(self.timeline, self.rules, row) {
-            return Processes { timeline: self.timeline, rules: self.rules, step: self.step }.started_from_zero(mark);
+            let Self { timeline, rules, step, before, .. } = *self;
+            let is_unmarked = |row: &RowId| processes::mark(timeline, rules, *row).is_none();
+            let has_unmarked = || *self.has_unmarked.get_or_init(|| before.iter().any(is_unmarked));
+            return Processes { timeline, rules, step }.started_from_zero(mark, has_unmarked);
         }
         match self.first_seen(row) {
             Some(first_seen) if first_seen > self.new_after_us => true,

@@ -26,12 +26,13 @@ pub(super) fn mark(timeline: &Timeline, rules: &Counters, row: RowId) -> Option<
 }
 
 impl Processes<'_> {
-    /// Whether a row that the previous sample lacks has no older counts.
-    pub(super) fn started_from_zero(&self, mark: Mark) -> bool {
+    /// Whether a row that the previous sample lacks has no older counts. If that sample `has_unmarked` rows, they may
+    /// be those of the same process.
+    pub(super) fn started_from_zero(&self, mark: Mark, has_unmarked: impl FnOnce() -> bool) -> bool {
         let previous = &self.timeline.steps[self.step - 1];
         match mark.since_revision > previous.sample.revision {
             true => mark.starts_at_zero,
-            false => !mark.is_partial && previous.reading.is_some(),
+            false => !mark.is_partial && previous.reading.is_some() && !has_unmarked(),
         }
     }
 

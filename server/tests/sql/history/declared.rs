@@ -18,6 +18,8 @@ struct Process {
     node: NodeKey,
     epoch: u64,
     declaration: TableDeclaration,
+    /// The number of further columns, which are all 0.
+    padding: usize,
 }
 
 impl Process {
@@ -26,13 +28,16 @@ impl Process {
         let epoch = replica.fixture.state.last_epoch(&node) + 1;
         let [key, counters] = ["code", "total"].map(|name| vec![name.parse().unwrap()]);
         let declaration = TableDeclaration::new("http".parse().unwrap(), key, counters, &format!("{id} {epoch}"));
-        Self { node, epoch, declaration: declaration.unwrap() }
+        Self { node, epoch, declaration: declaration.unwrap(), padding: 0 }
     }
 
     fn push(&mut self, replica: &mut Replica, rows: &str) {
         let row = self.declaration.to_row();
         let declarations = TableSnapshot::new(TableDeclaration::schema().into(), vec![row], replica.now_us());
-        let tables = vec![replica.table(HTTP, rows), declarations];
+        let columns: String = (0..self.padding).map(|number| format!(", c{number} int")).collect();
+        let padded = |row| format!("{row}{};", ",0".repeat(self.padding));
+        let rows: String = rows.split_terminator(';').map(padded).collect();
+        let tables = vec![replica.table(&HTTP.replace(')', &format!("{columns})")), &rows), declarations];
         let sequence = replica.fixture.state.revision + 1;
         let push = Push::new(NodeDescription::new(self.node.clone()), self.epoch, sequence, tables).unwrap();
         replica.apply(Command::Pushes { received_at_us: replica.now_us(), pushes: vec![StampedPush::new(push)] });
@@ -337,4 +342,135 @@ async fn totals_equal_the_requests_served_or_are_marked_and_lower() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn reservation_keeps_the_owners_counters_and_drops_the_other_types_column() {
+    let mut replica = Replica::new();
+    let mut a = Process::start(&replica, "a");
+    a.push(&mut replica, "200,1000000,0");
+    replica.sample();
+    replica.push("other/x", "http(code int, note text)", "1,hello");
+    replica.fixture.change("ALTER TABLE cluster_http RESERVE FOR web FORCE");
+    replica.sample();
+    a.push(&mut replica, "200,1000010,0");
+    replica.sample();
+    replica.check(&totals(1, 3), "a,200,10,false").await;
+    let columns = "SELECT COUNT(*) FROM information_schema.columns WHERE table_name = 'cluster_http' \
+        AND column_name = 'note' AND table_schema <> 'history'";
+    replica.check(columns, "0").await;
+}
+
+#[tokio::test]
+async fn restarts_are_counted_in_a_table_of_the_greatest_width() {
+    let mut replica = Replica::new();
+    let start = |replica: &Replica| Process { padding: 509, ..Process::start(replica, "a") };
+    let mut first = start(&replica);
+    first.push(&mut replica, "200,10,0");
+    replica.sample();
+    first.stop(&mut replica, "200,300,0");
+    start(&replica).stop(&mut replica, "200,300,0");
+    start(&replica).push(&mut replica, "200,30,0");
+    for _ in 0..60 {
+        replica.sample();
+    }
+    replica.check(&totals(1, 61), "a,200,620,false").await;
+    replica.check("SELECT total, c508 FROM cluster_http AS OF SAMPLE 2", "30,0").await;
+}
+
+#[tokio::test]
+async fn misspelled_declaration_of_one_node_harms_no_other() {
+    for (key, counter) in [("code", "totl"), ("cod", "total")] {
+        let mut replica = Replica::new();
+        let mut a = Process::start(&replica, "a");
+        a.push(&mut replica, "200,5,0; 404,1,0");
+        replica.sample();
+        let mut b = Process::start(&replica, "b");
+        (b.declaration.key, b.declaration.counters) = (vec![key.parse().unwrap()], vec![counter.parse().unwrap()]);
+        b.push(&mut replica, "200,3,0");
+        a.push(&mut replica, "200,12,0; 404,1,0");
+        replica.sample();
+        replica.check(&totals(1, 2), "a,200,7,false; b,200,3,false").await;
+    }
+}
+
+/// Changes the table as an operator or another program might. The catalog refuses some of these statements.
+fn disturb(replica: &mut Replica, random: &mut SmallRng) {
+    let statement = match random.random_range(0..9) {
+        0 | 1 => return replica.push("other/x", "http(code int, total uint)", "200,7"),
+        2 => {
+            let mut process = Process::start(replica, "keys_only");
+            process.declaration.counters.clear();
+            return process.push(replica, "");
+        }
+        3 => "RESERVE FOR web FORCE",
+        4 => "UNRESERVE",
+        5 => ["DROP COLUMN busy", "DROP COLUMN total", "DROP COLUMN code"][random.random_range(0..3)],
+        6 => ["MODIFY total DOUBLE", "MODIFY total BIGINT", "MODIFY code TEXT"][random.random_range(0..3)],
+        7 => "SET KEY (code) COUNTERS (total)",
+        _ => "SET KEY DEFAULT",
+    };
+    let _outcome = replica.fixture.try_change(&format!("ALTER TABLE cluster_http {statement}"));
+}
+
+/// In every range of samples, a node's exact total is what it served, and a lower bound is not more than that.
+#[tokio::test]
+async fn no_disturbance_makes_a_total_wrong() {
+    const SAMPLES: usize = 12;
+    let (mut exact, mut bounded) = (0, 0);
+    for seed in 0..12 {
+        let mut random = SmallRng::seed_from_u64(seed);
+        let (mut replica, padding) = (Replica::new(), if seed % 4 == 0 { 509 } else { 0 });
+        let start = |replica: &mut Replica, id: &str| {
+            let mut process = Process { padding, ..Process::start(replica, id) };
+            process.push(replica, "");
+            (process, BTreeMap::new())
+        };
+        let mut running: Vec<Running> = ["a", "b", "c"].map(|id| start(&mut replica, id)).into();
+        let mut served = vec![[0; 3]];
+        for _ in 0..SAMPLES {
+            let mut sums = served[served.len() - 1];
+            for _ in 0..random.random_range(0..8) {
+                let index = random.random_range(0..3);
+                let (mut process, mut counts) = running.remove(index);
+                let (id, requests) = (process.node.id.to_string(), random.random_range(1..1000));
+                *counts.entry(random.random_range(0..3)).or_default() += requests;
+                sums[index] += requests;
+                let next = match random.random_range(0..12) {
+                    0 | 1 => {
+                        process.stop(&mut replica, &rows_of(&counts));
+                        start(&mut replica, &id)
+                    }
+                    2 => start(&mut replica, &id),
+                    _ => {
+                        process.push(&mut replica, &rows_of(&counts));
+                        (process, counts)
+                    }
+                };
+                running.insert(index, next);
+                if random.random_ratio(1, 4) {
+                    disturb(&mut replica, &mut random);
+                }
+            }
+            replica.sample();
+            served.push(sums);
+        }
+        for (from, to) in (1..SAMPLES).map(|from| (from, from + 1)).chain([(1, SAMPLES), (3, 9)]) {
+            let sql = format!(
+                "SELECT node_id, CAST(COALESCE(SUM(total), 0) AS SIGNED), MAX(is_lower_bound) \
+                 FROM totals('http', {from}, {to}, NULL, 'code', 'total') GROUP BY 1"
+            );
+            // A range without one of the columns has no answer.
+            let Ok(answer) = replica.try_query(&sql, &[]).await else { continue };
+            for (index, id) in ["a,", "b,", "c,"].into_iter().enumerate() {
+                let row = answer.split("; ").find_map(|row| row.strip_prefix(id)).unwrap_or("0,0");
+                let (total, is_lower_bound) = row.split_once(',').unwrap();
+                let (total, truth) = (total.parse::<u64>().unwrap(), served[to][index] - served[from][index]);
+                let is_exact = is_lower_bound == "0";
+                assert!(total == truth || (total < truth && !is_exact), "seed {seed}, {sql}: {id} {row}, not {truth}");
+                *if is_exact { &mut exact } else { &mut bounded } += 1;
+            }
+        }
+    }
+    assert!(exact > 150 && bounded > 30, "{exact} exact totals and {bounded} lower bounds");
 }
