@@ -3,7 +3,7 @@
 use super::csv::{Syntax, boxed, layout};
 use super::format::Format;
 use super::json_text::Json;
-use super::{csv, envelope, logfmt, prometheus, raw_text};
+use super::{csv, envelope, logfmt, misread, prometheus, raw_text};
 
 /// The number of lines sampled to detect the format.
 const LINES: usize = 50;
@@ -50,6 +50,9 @@ fn format_of(text: &str) -> Option<Format> {
     let is_told = has("# TYPE ") || has("# HELP ") || (samples.peek().is_some() && lines.iter().all(has_labels));
     if is_declared || (is_told && samples.all(|line| prometheus::is_sample(line))) {
         return Some(Format::Prometheus);
+    }
+    if misread::is_property_list(content) {
+        return None;
     }
     if lines.iter().all(|line| logfmt::is_logfmt(line)) {
         return Some(Format::Logfmt);

@@ -1,5 +1,7 @@
 //! Checks for text that a parser accepts although it is not a table. Almost any text splits into lines and words.
 
+use std::collections::HashSet;
+
 use unum_host::file_kind::FileKind;
 use unum_proto::model::Invalid;
 
@@ -14,6 +16,15 @@ use super::{names, raw_text};
 pub(super) const REMEDY: &str = "add a header line or pass --no-header --schema, read log lines with --pattern, or \
                                  specify --format csv, tsv, ndjson, json, columns, prometheus, slow-log or logfmt";
 
+/// Whether each line sets another name, as in `systemctl show`. Unlike in logfmt, most lines then have one `=`.
+pub(super) fn is_property_list(text: &str) -> bool {
+    let lines: Vec<&str> = raw_text::start(text).lines().filter(|line| !line.trim().is_empty()).collect();
+    let is_name = |name: &&str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_.-".contains(c));
+    let names: HashSet<&str> = lines.iter().filter_map(|line| Some(line.split_once('=')?.0).filter(is_name)).collect();
+    let single = lines.iter().filter(|line| line.matches('=').count() == 1).count();
+    lines.len() > 1 && names.len() == lines.len() && 2 * single > lines.len()
+}
+
 /// Recognizes form data, and files that are meant for another command.
 pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
     let start = raw_text::start(text);
@@ -22,6 +33,10 @@ pub(super) fn recognize(text: &str, format: Option<Format>) -> Option<Invalid> {
         Some(Format::Logfmt) if start.contains('&') && start.trim().split('&').all(is_field) => {
             Some(Invalid::new("the input looks like form data", "convert it to JSON or CSV"))
         }
+        None if is_property_list(start) && FileKind::of(start.as_bytes()).is_none() => Some(Invalid::new(
+            "the input has one NAME=VALUE on each line",
+            "pass --pattern '^(?<name>[^=]+)=(?<value>.*)' to get a row for each",
+        )),
         Some(Format::Columns) | None => FileKind::of(start.as_bytes()).map(FileKind::advice),
         // A header can start with any word.
         Some(_) => FileKind::of(start.as_bytes()).filter(|kind| *kind != FileKind::Sql).map(FileKind::advice),

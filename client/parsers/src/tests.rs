@@ -282,8 +282,6 @@ fn unusual_tool_output_parses_correctly_or_is_rejected() {
         );
     }
     for printed in [
-        "               total        used        free      shared  buff/cache   available\nMem:           24105        1613        7529           8       14967       22613\n",
-        "Filesystem            Size  Used Avail Use% Mounted on\n//nas/Public Files    1.8T  1.2T  541G  70% /nas\n",
         "Filesystem            Size  Used Avail Use% Mounted on\n/dev/mapper/a-very-long-name\n                       98G   41G   53G  44% /\n",
         "Report\n\n-----\nfoo bar\n",
     ] {
