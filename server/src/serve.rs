@@ -25,6 +25,9 @@ use crate::telemetry::Telemetry;
 /// Interval between status notifications to the service manager.
 const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How much longer the service manager must wait after each notification that data is loading.
+const EXTENSION_US: u32 = 90_000_000;
+
 /// Capacity of the notification queue.
 const WORDS_MAX: usize = 8;
 
@@ -133,9 +136,10 @@ async fn serve(
                 return Ok(());
             }
             replica = &mut start => break replica?,
-            () = manager.next() => if let Some(what) = waits_for.get() {
-                manager.queue_notification(Notification::Status(what.clone(), true));
-            }
+            () = manager.next() => manager.queue_notification(match waits_for.get() {
+                Some(what) => Notification::Status(what.clone(), true),
+                None => Notification::Loading,
+            }),
         }
     };
     manager.queue_notification(Notification::Ready(replica.role()));
@@ -145,6 +149,7 @@ async fn serve(
             None => std::future::pending().await,
         }
     });
+    let mut memory = pin!(replica.follow_memory_limit());
     let failed = loop {
         tokio::select! {
             signal = &mut end => {
@@ -156,6 +161,7 @@ async fn serve(
                 break Some(why);
             }
             why = &mut membership => break Some(why),
+            never = &mut memory => match never {},
             () = hangups.next() => reload(&replica, config.as_deref(), &initial_flags),
             Some(()) = edits.next() => reload(&replica, config.as_deref(), &initial_flags),
             () = questions.next() => describe(&replica, &log),
@@ -207,6 +213,8 @@ fn describe(replica: &Replica, log: &LogLines) {
 
 /// A notification for the service manager.
 enum Notification {
+    /// The replica is still loading its data, and needs more time.
+    Loading,
     /// The replica is serving or waiting for bootstrap, with this status text.
     Ready(String),
     /// The status text, and whether to reset the watchdog.
@@ -268,6 +276,9 @@ impl ServiceManager {
 
 fn send_notification(word: Notification) {
     let (said, done) = match &word {
+        Notification::Loading => {
+            (sd_notify::notify(&[NotifyState::Status("loading data"), NotifyState::ExtendTimeoutUsec(EXTENSION_US)]), None)
+        }
         Notification::Ready(status) => (sd_notify::notify(&[NotifyState::Ready, NotifyState::Status(status)]), None),
         Notification::Status(status, true) => {
             (sd_notify::notify(&[NotifyState::Status(status), NotifyState::Watchdog]), None)

@@ -1,16 +1,13 @@
 //! The memory limit and memory use of this process.
 
-use std::sync::OnceLock;
-
 use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System};
 
 /// The fallback when the memory size cannot be read.
 const UNKNOWN: u64 = 4 * 1024 * 1024 * 1024;
 
-/// The smaller of physical memory and the cgroup limit, cached on first use.
+/// The smaller of physical memory and the cgroup limit.
 pub fn limit_bytes() -> u64 {
-    static LIMIT: OnceLock<u64> = OnceLock::new();
-    *LIMIT.get_or_init(|| crate::collect::memory_limit().unwrap_or(UNKNOWN))
+    crate::collect::memory_limit().unwrap_or(UNKNOWN)
 }
 
 /// Resident memory of this process on any platform, or `None` if it cannot be read.

@@ -228,10 +228,9 @@ node.push_now()
     assert replica.calls == [("register", 0), ("publish", 0), ("publish", 1), ("release", 1)]
 
 
-@pytest.mark.parametrize("limit", ["IDLE_MAX_S", "AGE_MAX_S"])
-def test_old_connection_is_not_reused(replica, start, monkeypatch, limit):
+def test_old_connection_is_not_reused(replica, start, monkeypatch):
     node = start(replica)
-    monkeypatch.setattr(f"unum_client._keep_alive.{limit}", 0.05)
+    monkeypatch.setattr("unum_client._keep_alive.AGE_MAX_S", 0.05)
     time.sleep(0.05)
     node.push_now()
     assert replica.calls == [("register", 0), ("publish", 0), ("publish", 1)]

@@ -212,6 +212,12 @@ impl Settings {
         Ok(at_start)
     }
 
+    /// Derives the automatic limits again.
+    pub(crate) fn apply_again(&self) {
+        let options = &self.0.lock().options;
+        options.tunables.set(&options.file);
+    }
+
     pub(crate) fn set_reload_problem(&self, problem: Option<String>) {
         self.0.lock().reload_problem = problem;
     }

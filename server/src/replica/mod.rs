@@ -4,6 +4,7 @@ mod listeners;
 mod services;
 mod start;
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -11,6 +12,7 @@ use tokio::sync::watch;
 use unum_common::disk::DiskSpace;
 use unum_common::runtime::DedicatedRuntime;
 use unum_common::tasks::TaskGroup;
+use unum_host::memory;
 use unum_host::Program;
 use unum_proto::model::NodeKey;
 use unum_proto::pki::tls::Certificates;
@@ -32,6 +34,8 @@ const ABANDON_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The replica counts as hung if Raft or the store takes longer to respond.
 const RESPONDS_WITHIN: Duration = Duration::from_secs(5);
+
+const MEMORY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A running replica.
 #[derive(Debug)]
@@ -115,6 +119,21 @@ impl Replica {
         let after_restart = self.settings.reload(&file, &wanted)?;
         self.alert_settings.send_replace(file.alert_settings());
         Ok(after_restart)
+    }
+
+    /// Adjusts the limits that depend on the memory, which a container can gain or lose while it runs.
+    pub(crate) fn follow_memory_limit(&self) -> impl Future<Output = Infallible> + use<> {
+        let (settings, mut known) = (self.settings.clone(), memory::limit_bytes());
+        async move {
+            loop {
+                tokio::time::sleep(MEMORY_CHECK_INTERVAL).await;
+                let bytes = memory::limit_bytes();
+                if std::mem::replace(&mut known, bytes) != bytes {
+                    tracing::info!(bytes, "the memory limit has changed");
+                    settings.apply_again();
+                }
+            }
+        }
     }
 
     /// Sets or clears the reason why the last reload is not fully in effect, which `cluster_agents` shows.

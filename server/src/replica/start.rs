@@ -142,6 +142,6 @@ async fn start_raft(options: &Options, storage: &Storage, thread: &DedicatedRunt
         copied_to: data_dir.copied_to()?,
         ..options.consensus.clone()
     };
-    let resources = Resources { runtime: thread.handle(), memory_limit_bytes: memory::limit_bytes() };
+    let resources = Resources { runtime: thread.handle(), memory_limit_bytes: memory::limit_bytes };
     Ok(resources.start(consensus, *identity, data_dir.store.clone()).await?)
 }

@@ -189,6 +189,10 @@ fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
     let at = error.span().map_or(0, |span| span.start.min(text.len()));
     let number = text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
     let line = text.lines().nth(number - 1).unwrap_or_default();
+    let section = line.trim_start().strip_prefix('[').and_then(|rest| rest.split_once(']'));
+    if let Some((section, _)) = section.filter(|_| error.message().contains("map, expected a sequence")) {
+        return format!("line {number}: [{section}] needs double brackets; write [[{section}]]");
+    }
     let key = line.split('=').next().unwrap_or_default().trim();
     // On a line without `=`, `key` includes the value.
     let name = key.trim_start_matches(['"', '\'', '[']);

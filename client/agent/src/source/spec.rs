@@ -516,7 +516,13 @@ const DURATION_MIN: Duration = Duration::from_millis(100);
 /// # Errors
 /// Fails if the duration is invalid or shorter than 100 ms.
 pub fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
-    let text = String::deserialize(deserializer)?;
+    let text = match toml::Value::deserialize(deserializer)? {
+        toml::Value::String(text) => text,
+        toml::Value::Integer(count) => {
+            return Err(serde::de::Error::custom(format!("a duration needs a unit and quotes, as in \"{count}s\"")));
+        }
+        _ => return Err(serde::de::Error::custom("a duration needs a unit and quotes, as in \"30s\"")),
+    };
     let duration = humantime::parse_duration(&text).map_err(|e| serde::de::Error::custom(format!("{text:?}: {e}")))?;
     match duration < DURATION_MIN {
         true => Err(serde::de::Error::custom(format!("{text:?} is too short; the minimum is 100ms"))),

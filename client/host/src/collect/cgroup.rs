@@ -120,7 +120,9 @@ impl Group {
             true => ["memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file "],
             false => ["memory.max", "memory.current", "inactive_file "],
         };
-        let (limit, usage) = (self.number(limit)?, self.number(usage)?);
+        // Above `memory.high`, the kernel throttles the group until it has shrunk.
+        let limit = [limit, "memory.high"].into_iter().filter_map(|file| self.number(file)).min()?;
+        let usage = self.number(usage)?;
         let cache = self.named("memory.stat", cache).unwrap_or(0);
         Some(MemoryBound { limit, used: usage.saturating_sub(cache) })
     }
@@ -163,6 +165,14 @@ mod tests {
         assert_eq!(bounds("0::/a/b\n", root.path()), expected);
         assert_eq!(bounds("0::/\n", root.path()), Bounds::default());
         assert_eq!(bounds("odd\n", root.path()), Bounds::default());
+    }
+
+    #[test]
+    fn lower_of_the_hard_and_the_throttling_limit_applies() {
+        for (max, high, limit) in [("max", "800", 800), ("1000", "800", 800), ("1000", "max", 1000)] {
+            let root = tree(&[("a/memory.max", max), ("a/memory.high", high), ("a/memory.current", "5")]);
+            assert_eq!(bounds("0::/a\n", root.path()).memory, Some(MemoryBound { limit, used: 5 }));
+        }
     }
 
     #[test]

@@ -8,8 +8,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPResponse
 
-# A replica closes a connection after 10 idle seconds.
-IDLE_MAX_S = 8.0
 # Changes to a program's own `SSLContext`, and to DNS, reach only new connections.
 AGE_MAX_S = 300.0
 
@@ -20,12 +18,10 @@ class Connection:
     replica: int
     tls: ssl.SSLContext | None
     opened_at: float = field(default_factory=time.monotonic)
-    used_at: float = 0.0
 
     def is_usable(self) -> bool:
         """Also looks for a close, because a write after it raises SIGPIPE, which not every program ignores."""
-        now = time.monotonic()
-        if now - self.used_at >= IDLE_MAX_S or now - self.opened_at >= AGE_MAX_S:
+        if time.monotonic() - self.opened_at >= AGE_MAX_S:
             return False
         try:
             self.http.sock.setblocking(False)
@@ -59,7 +55,6 @@ class KeepAlive:
         return None
 
     def keep(self, connection: Connection) -> None:
-        connection.used_at = time.monotonic()
         self._replace(connection)
 
     def drop(self) -> None:

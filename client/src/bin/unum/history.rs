@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use clap::Subcommand;
 use futures::TryStreamExt;
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::buffered::BufWriter;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -119,7 +119,9 @@ impl Destination {
                 }
                 unum_proto::pki::tls::install_provider();
                 let retry = RetryConfig { max_retries: S3_RETRIES_MAX, ..RetryConfig::default() };
-                let bucket = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry).build();
+                // A bucket with Object Lock accepts no upload without a checksum.
+                let builder = AmazonS3Builder::from_env().with_checksum_algorithm(Checksum::SHA256);
+                let bucket = builder.with_bucket_name(bucket).with_retry(retry).build();
                 let prefix = Path::parse(prefix).map_err(|error| failed(&name, error))?;
                 (Arc::new(PrefixStore::new(bucket.map_err(|error| failed(&name, error))?, prefix)), None)
             }

@@ -108,7 +108,7 @@ pub struct Resources {
     /// with the queries. The state machine starts a thread of its own.
     pub runtime: Handle,
     /// The memory that the process may use, which bounds a received Raft snapshot.
-    pub memory_limit_bytes: u64,
+    pub memory_limit_bytes: fn() -> u64,
 }
 
 impl Resources {
@@ -130,7 +130,7 @@ impl Resources {
 impl Group {
     /// For tests: starts the replica from what its store holds, on the current runtime.
     pub async fn start(options: &Options, identity: Identity, store: Store) -> Result<(Self, Tasks), StartError> {
-        let resources = Resources { runtime: Handle::current(), memory_limit_bytes: Resources::TEST_MEMORY_BYTES };
+        let resources = Resources { runtime: Handle::current(), memory_limit_bytes: || Resources::TEST_MEMORY_BYTES };
         resources.start(options.clone(), identity, store).await
     }
 
@@ -140,7 +140,7 @@ impl Group {
         identity: Identity,
         store: Store,
         readers: Handle,
-        memory_limit_bytes: u64,
+        memory_limit_bytes: fn() -> u64,
     ) -> Result<(Self, Tasks), StartError> {
         let Identity { cluster_id, replica, store_id } = identity;
         let (log_store, state_machine, peers) = open(replica, store_id, store.clone(), options.scratch.clone()).await?;
@@ -318,7 +318,7 @@ mod tests {
         let identity = Identity { cluster_id, replica: 1.into(), store_id };
         let store = Store::start(Arc::new(MemoryEngine::default())).unwrap();
         let thread = DedicatedRuntime::start("test").unwrap();
-        let resources = Resources { runtime: thread.handle(), memory_limit_bytes: Resources::TEST_MEMORY_BYTES };
+        let resources = Resources { runtime: thread.handle(), memory_limit_bytes: || Resources::TEST_MEMORY_BYTES };
         let (group, _tasks) = resources.start(options, identity, store).await.unwrap();
 
         let (committed, has_committed) = std::sync::mpsc::channel();

@@ -73,7 +73,7 @@ pub(crate) struct LocalState {
     pub standing: VoteGuard,
     /// Where raft snapshots are written while they are received.
     pub scratch: PathBuf,
-    pub memory_limit_bytes: u64,
+    pub memory_limit_bytes: fn() -> u64,
 }
 
 impl Inbound {

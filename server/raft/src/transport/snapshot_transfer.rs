@@ -46,7 +46,7 @@ impl Inbound {
         let file = self.receive(&mut pieces, Source { from, content: part.content }, &part).await?;
         let revision = meta.last_log_id.map_or(0, |last| last.index);
         let memory_limit_bytes = self.known.memory_limit_bytes;
-        let read = tokio::task::spawn_blocking(move || Content::from_peer(file, revision, memory_limit_bytes)).await;
+        let read = tokio::task::spawn_blocking(move || Content::from_peer(file, revision, memory_limit_bytes())).await;
         self.partial.clear();
         let content = read.map_err(io::Error::other).flatten().map_err(|e| InboundError::Snapshot(e.to_string()))?;
         // Check again: a conflict may have been detected during the transfer.

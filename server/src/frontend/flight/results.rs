@@ -21,7 +21,7 @@ use crate::frontend::grpc::replies::Outbox;
 use crate::frontend::grpc::status::from_query;
 use crate::service::query::{Part, Parts};
 
-/// Approximate row bytes per message. Clients accept at least 4 MiB.
+/// The most row bytes in a message, unless it has only one row. Clients accept at least 4 MiB.
 const MESSAGE_BYTES: usize = 1024 * 1024;
 
 /// Maximum parameter rows. The statement runs once per row.
@@ -60,12 +60,14 @@ impl Writer {
 
     /// Encodes a batch, splitting it into messages.
     fn rows(&mut self, batch: &RecordBatch) -> Result<Vec<FlightData>, Status> {
-        let batch = narrowed(batch, &self.schema)?;
-        let pieces = batch.get_array_memory_size().div_ceil(MESSAGE_BYTES).max(1);
-        let each = batch.num_rows().div_ceil(pieces).max(1);
-        let mut messages = Vec::new();
-        for from in (0..batch.num_rows()).step_by(each) {
-            let rows = batch.slice(from, each.min(batch.num_rows() - from));
+        let (mut messages, mut unsent) = (Vec::new(), vec![narrowed(batch, &self.schema)?]);
+        while let Some(rows) = unsent.pop().filter(|rows| rows.num_rows() > 0) {
+            let sizes = rows.columns().iter().map(|column| column.to_data().get_slice_memory_size());
+            let half = rows.num_rows() / 2;
+            if half > 0 && sizes.sum::<Result<usize, _>>().map_err(|e| internal(&e))? > MESSAGE_BYTES {
+                unsent.extend([rows.slice(half, rows.num_rows() - half), rows.slice(0, half)]);
+                continue;
+            }
             let (dictionaries, rows) = self
                 .generator
                 .encode(&rows, &mut self.dictionaries, &self.options, &mut self.context)

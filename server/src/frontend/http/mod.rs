@@ -12,6 +12,7 @@ mod cookie;
 mod events;
 mod fields;
 mod follow;
+mod header_timer;
 mod host_names;
 mod json_fields;
 mod origin;
@@ -39,10 +40,11 @@ use axum::response::Response;
 use axum::routing::{any, get};
 use axum::{Router, middleware};
 use hyper::server::conn::http1;
-use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::task::JoinSet;
+use tokio_util::io::InspectReader;
 use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected;
@@ -50,6 +52,7 @@ use tower::Layer;
 
 pub(crate) use self::api::QueryApi;
 pub(crate) use self::auth::Trusted;
+use self::header_timer::HeaderTimer;
 use self::auth::{Caller, SEND_CREDENTIALS, untrusted_host};
 use self::bodies::Bodies;
 pub(crate) use self::host_names::HostNames;
@@ -70,7 +73,7 @@ use crate::service::ingest::ShedPushes;
 use crate::service::ingest::upload::UploadService;
 use crate::service::watch::live::LiveQueries;
 
-/// The time allowed for a request's headers, including the idle time before them.
+/// The time allowed for a request's headers, from their first byte.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The buffer of a connection without one of the port's own slots. There can be thousands of such connections, so it
@@ -235,7 +238,9 @@ async fn serve_one(
         _ => Either::Left(connection),
     };
     let mut builder = http1::Builder::new();
-    builder.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT);
+    let timer = HeaderTimer::default();
+    builder.timer(timer.clone()).header_read_timeout(REQUEST_TIMEOUT);
+    let stream = InspectReader::new(stream, move |_: &[u8]| timer.note_read());
     if !matches!(room, Room::Own) {
         builder.max_buf_size(SMALL_BUFFER_BYTES);
     }

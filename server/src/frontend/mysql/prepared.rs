@@ -15,8 +15,8 @@ use super::error::Failure;
 use super::wire::PACKET_BYTES_MAX;
 use crate::service::query;
 
-/// Maximum number of prepared statements per connection.
-const STATEMENTS_MAX: usize = 1_024;
+/// Maximum number of prepared statements per connection. Drivers size their caches by this default of MySQL.
+const STATEMENTS_MAX: usize = 16_382;
 
 /// Total size limit of a connection's prepared statements, including long data.
 const BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -26,6 +26,8 @@ const BYTES_MAX: usize = 8 * 1024 * 1024;
 pub(super) struct Prepared {
     last: u32,
     all: BTreeMap<u32, Statement>,
+    /// The size of all texts and long data.
+    bytes: usize,
 }
 
 /// A prepared statement and its parameter state.
@@ -60,11 +62,15 @@ fn take<'a>(packet: &mut &'a [u8], bytes: usize) -> Result<&'a [u8], Failure> {
     Ok(taken)
 }
 
+fn bytes_of(long_data: &BTreeMap<usize, Vec<u8>>) -> usize {
+    long_data.values().map(Vec::len).sum()
+}
+
 impl Prepared {
     /// Stores a statement and returns its ID. `integers` is from [`unum_sql::integer_parameters`].
     pub(super) fn add(&mut self, sql: String, integers: Vec<bool>) -> Result<u32, Failure> {
         let parameters = integers.len();
-        if self.all.len() >= STATEMENTS_MAX || self.bytes() + sql.len() > BYTES_MAX {
+        if self.all.len() >= STATEMENTS_MAX || self.bytes + sql.len() > BYTES_MAX {
             return Err(Failure::too_many_statements(STATEMENTS_MAX));
         }
         if parameters > PARAMETERS_MAX {
@@ -72,56 +78,55 @@ impl Prepared {
             return Err(Failure::wrong_arguments(why));
         }
         self.last = self.last.wrapping_add(1);
+        self.bytes += sql.len();
         let statement =
             Statement { sql, types: Vec::new(), integers, cursor: None, ahead: BTreeMap::new(), is_too_long: false };
         self.all.insert(self.last, statement);
         Ok(self.last)
     }
 
-    fn bytes(&self) -> usize {
-        let ahead = |statement: &Statement| statement.ahead.values().map(Vec::len).sum::<usize>();
-        self.all.values().map(|statement| statement.sql.len() + ahead(statement)).sum()
-    }
-
     /// Handles `COM_STMT_CLOSE`, which has no response.
     pub(super) fn close(&mut self, mut packet: &[u8]) {
-        if let Ok(id) = take(&mut packet, 4) {
-            self.all.remove(&id_of(id));
+        if let Some(statement) = take(&mut packet, 4).ok().and_then(|id| self.all.remove(&id_of(id))) {
+            self.bytes -= statement.sql.len() + bytes_of(&statement.ahead);
         }
     }
 
     /// Discards the long data of a statement and closes its cursor.
     pub(super) fn reset(&mut self, mut packet: &[u8]) -> Result<(), Failure> {
         let statement = self.get(&mut packet)?;
-        statement.ahead.clear();
         statement.cursor = None;
         statement.is_too_long = false;
+        let ahead = std::mem::take(&mut statement.ahead);
+        self.bytes -= bytes_of(&ahead);
         Ok(())
     }
 
     /// Handles `COM_STMT_SEND_LONG_DATA`. It has no response, so errors are reported at execution.
     pub(super) fn append_long_data(&mut self, mut packet: &[u8]) {
-        let is_too_much = self.bytes() + packet.len() > BYTES_MAX;
+        let is_too_much = self.bytes + packet.len() > BYTES_MAX;
         let Ok(statement) = self.get(&mut packet) else { return };
         let Ok(number) = take(&mut packet, 2).map(|mut number| usize::from(number.get_u16_le())) else { return };
-        let there: usize = statement.ahead.values().map(Vec::len).sum();
+        let there = bytes_of(&statement.ahead);
         if is_too_much || number >= statement.integers.len() || there + packet.len() > PACKET_BYTES_MAX {
             statement.is_too_long = true;
             return;
         }
         statement.ahead.entry(number).or_default().extend_from_slice(packet);
+        self.bytes += packet.len();
     }
 
     /// Parses `COM_STMT_EXECUTE`, and closes the statement's previous cursor.
     pub(super) fn execute(&mut self, mut packet: &[u8]) -> Result<Execution, Failure> {
         const READ_ONLY_CURSOR: u8 = 1;
         let id = id_of(take(&mut packet, 4)?);
+        let ahead = std::mem::take(&mut self.with_id(id)?.ahead);
+        self.bytes -= bytes_of(&ahead);
         let statement = self.with_id(id)?;
         statement.cursor = None;
         // The flags are followed by an iteration count, which is always 1.
         let cursor_of = (take(&mut packet, 5)?[0] & READ_ONLY_CURSOR != 0).then_some(id);
         let parameters = statement.integers.len();
-        let ahead = std::mem::take(&mut statement.ahead);
         if std::mem::take(&mut statement.is_too_long) {
             let why = format!("long data was sent for an unknown parameter or exceeds {PACKET_BYTES_MAX} bytes");
             return Err(Failure::wrong_arguments(why));
