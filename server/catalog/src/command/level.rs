@@ -87,6 +87,12 @@ pub(super) fn of_rule_step(step: &RuleStep) -> FeatureLevel {
     match step {
         RuleStep::Results(RuleResults { results, .. })
         | RuleStep::UnsampledResults(UnsampledResults { results, .. })
+            if results.iter().any(|result| result.delta.is_some()) =>
+        {
+            FeatureLevel::V6
+        }
+        RuleStep::Results(RuleResults { results, .. })
+        | RuleStep::UnsampledResults(UnsampledResults { results, .. })
             if results.iter().flat_map(|result| &result.rows).any(|row| row.incident.is_some()) =>
         {
             FeatureLevel::V4

@@ -51,6 +51,7 @@ pub(super) fn result(log: &Recorder, rule: &str, status: RuleStatus, items: impl
         incident: None,
     };
     RuleResult {
+        delta: None,
         rule: rule.into(),
         rule_version: log.state.rules.rule(rule).unwrap().version,
         status: status.into(),

@@ -123,6 +123,8 @@ since! {
         /// A table's declared key and counters survive a reservation, a misspelled declaration and `DROP COLUMN`, and
         /// the history has its marks however wide it is.
         guards_declarations,
+        /// A rule can have a finding for every node of a large fleet, and its results list only the changes.
+        holds_fleets_of_findings,
     }
 }
 

@@ -12,7 +12,7 @@ use unum_proto::stored::{
 };
 
 use super::{
-    OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, ROWS_MAX, RULES_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity,
+    FLEET_OPEN_MAX, FLEET_RESOLVED_MAX, FLEET_ROWS_MAX, OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, RULES_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity,
     incidents,
 };
 use crate::apply::Transition;
@@ -24,15 +24,16 @@ const READS_BYTES_MAX: usize = 4096;
 
 const OVERFLOW: &str = "some rows were left out because the cluster has reached the limit of 10000 open findings";
 const RULE_OVERFLOW: &str = "some rows were left out because the rule has reached its limit of 2000 open findings";
+const FLEET_OVERFLOW: &str = "some rows were left out because the rule or the cluster has too many open findings";
 
-fn is_within_limits(result: &RuleResult) -> bool {
+fn is_within_limits(result: &RuleResult, rows_max: usize) -> bool {
     let fits = |RuleRow { node_type, node_id, item, value, reference, incident }: &RuleRow| {
         [node_type, node_id, item, value, reference].iter().all(|text| text.len() <= VALUE_BYTES_MAX)
             && incident.as_ref().is_none_or(incidents::is_within_limits)
     };
     result.message.len() <= TEXT_BYTES_MAX
         && result.reads.iter().map(|table| table.len() + 1).sum::<usize>() <= READS_BYTES_MAX
-        && result.rows.len() <= ROWS_MAX
+        && result.rows.len() <= rows_max
         && result.rows.iter().all(fits)
 }
 
@@ -106,8 +107,11 @@ impl Transition<'_> {
             |rule: &Rule| rule.evaluated_revision < sample.revision && (sample.id == 0 || rule.sample_id < sample.id);
         let is_current = |rule: &&Rule| rule.version == result.rule_version && !rule.is_disabled && is_later(rule);
         let Some(rule) = rules.rule(&result.rule).filter(is_current) else { return };
+        if result.delta.as_ref().is_some_and(|delta| delta.base_revision != rule.evaluated_revision) {
+            return;
+        }
         let mut definition = rule.definition.clone().unwrap_or_default();
-        let result = if is_within_limits(&result) {
+        let result = if is_within_limits(&result, self.state.rule_rows_max()) {
             result
         } else {
             let (status, message) = (RuleStatus::Error.into(), "the result exceeds the limits of a rule".to_owned());
@@ -123,10 +127,13 @@ impl Transition<'_> {
         };
         let gap_us = gap_us.min(sample.interval_s.saturating_mul(2_000_000));
         let stale: BTreeSet<u64> = result.stale_findings.iter().copied().collect();
+        let absent: Option<BTreeSet<_>> = result.delta.as_ref().map(|delta| delta.absent_findings.iter().collect());
+        let is_unchanged = |id| absent.as_ref().is_some_and(|absent| !absent.contains(&id) && !stale.contains(&id));
         // If rows share an identity, the first one counts.
         let mut rows: BTreeMap<_, _> = result.rows.iter().rev().map(|row| (identity(row), row)).collect();
         for (id, finding) in rules.open_of(&result.rule) {
-            if let Some(row) = finding.row.as_ref().and_then(|row| rows.remove(&identity(row))) {
+            let changed = finding.row.as_ref().and_then(|row| rows.remove(&identity(row)));
+            if let Some(row) = changed.or(finding.row.as_ref().filter(|_| is_unchanged(id))) {
                 let is_consecutive = if allows_unsampled {
                     finding.last_seen_at_us == rule.sampled_at_us
                 } else {
@@ -144,10 +151,14 @@ impl Transition<'_> {
             }
         }
 
-        let (room, overflow) = if allows_unsampled {
-            (OPEN_PER_RULE_MAX.saturating_sub(self.state.rules.open_of(&result.rule).count()), RULE_OVERFLOW)
+        let (own, all) = (self.state.rules.open_of(&result.rule).count(), self.state.rules.open.len());
+        let (room, overflow) = if self.state.apply_rules().holds_fleets_of_findings() {
+            let shared = (2 * FLEET_ROWS_MAX).saturating_sub(own).min(FLEET_OPEN_MAX.saturating_sub(all));
+            (OPEN_PER_RULE_MAX.saturating_sub(own).max(shared), FLEET_OVERFLOW)
+        } else if allows_unsampled {
+            (OPEN_PER_RULE_MAX.saturating_sub(own), RULE_OVERFLOW)
         } else {
-            (OPEN_MAX.saturating_sub(self.state.rules.open.len()), OVERFLOW)
+            (OPEN_MAX.saturating_sub(all), OVERFLOW)
         };
         let (status, message) = if rows.len() > room {
             (RuleStatus::Truncated, overflow)
@@ -201,7 +212,8 @@ impl Transition<'_> {
         // The leader's clock can go backwards.
         let cleared_at_us = Some(finding.cleared_at_us.unwrap_or(at_us).max(finding.started_at_us));
         self.put_finding(id, Some(Finding { resolution, cleared_at_us, is_unknown: false, ..finding.clone() }));
-        if self.state.rules.resolved.len() > RESOLVED_MAX
+        let kept_max = if self.state.apply_rules().holds_fleets_of_findings() { FLEET_RESOLVED_MAX } else { RESOLVED_MAX };
+        if self.state.rules.resolved.len() > kept_max
             && let Some(id) = self.finding_to_evict()
         {
             self.put_finding(id, None);

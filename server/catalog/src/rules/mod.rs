@@ -5,6 +5,7 @@
 //!
 //! - `statements`: creating, dropping and disabling rules, and acknowledging findings.
 //! - `evaluation`: how a rule's result moves its findings from pending to firing to resolved.
+//! - `delta`: a result that lists only what differs from the open findings.
 //! - `incidents`: the changing severity and culprit of an incident, and the findings that it explains.
 //! - `delivery`: what each alert destination has received.
 //! - `record`: rules and findings as records of Raft snapshots and backups.
@@ -12,6 +13,7 @@
 //! All of this, including the limits, is part of the data format.
 
 mod delivery;
+mod delta;
 mod evaluation;
 mod incidents;
 mod record;
@@ -32,8 +34,17 @@ use crate::rbac::{Denied, Privilege, Rights, TableVisibility};
 /// Maximum number of rules in a catalog.
 pub const RULES_MAX: usize = 200;
 
-/// The maximum number of rows in one rule evaluation.
-pub const ROWS_MAX: usize = 1_000;
+/// The maximum number of rows in one rule evaluation, below feature level 6.
+const ROWS_MAX: usize = 1_000;
+
+/// The same from level 6 on. It exceeds the default quota of nodes.
+const FLEET_ROWS_MAX: usize = 25_000;
+
+/// From level 6 on, a rule exceeds [`OPEN_PER_RULE_MAX`] only while all rules together have fewer open findings.
+const FLEET_OPEN_MAX: usize = 200_000;
+
+/// Replaces [`RESOLVED_MAX`] from level 6 on.
+const FLEET_RESOLVED_MAX: usize = 2 * FLEET_ROWS_MAX;
 
 /// The maximum length of each value in a rule's result row.
 pub const VALUE_BYTES_MAX: usize = 256;
@@ -114,6 +125,11 @@ impl State {
     /// The rules and findings. There are none below feature level 2.
     pub fn rules(&self) -> &Rules {
         &self.rules
+    }
+
+    /// The maximum number of rows in one evaluation of a rule.
+    pub fn rule_rows_max(&self) -> usize {
+        if self.apply_rules().holds_fleets_of_findings() { FLEET_ROWS_MAX } else { ROWS_MAX }
     }
 }
 

@@ -1,3 +1,5 @@
+use rand::{Rng, SeedableRng};
+use rand::rngs::SmallRng;
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::rule_step::Kind as Step;
@@ -329,6 +331,56 @@ fn a_noisy_rule_displaces_no_finding_of_another_rule() {
     let of_quiet = rules.findings().filter(|(_, finding)| finding.rule == "r").map(|(_, finding)| state_name(finding));
     assert_eq!(of_quiet.collect::<Vec<_>>(), ["resolved", "firing"]);
     assert_eq!((rules.open_of("noisy").count(), rules.resolved.len()), (2_000, 10_000));
+}
+
+fn at_level_6(for_s: u64) -> Catalog {
+    let mut catalog = Catalog::with_rule(for_s);
+    catalog.state.raise_level_offline(FeatureLevel::V6, 0);
+    catalog
+}
+
+#[test]
+fn changes_lead_to_the_same_findings_as_complete_results() {
+    let mut random = SmallRng::seed_from_u64(30);
+    let (mut complete, mut reduced) = (at_level_6(60), at_level_6(60));
+    for _ in 0..300 {
+        let count = random.random_range(0..12);
+        let any = |_| RuleRow { value: random.random_range(0..2).to_string(), ..row(&random.random_range(0..6).to_string()) };
+        let rows = (0..count).map(any).collect();
+        let status = [RuleStatus::Ok, RuleStatus::Ok, RuleStatus::Truncated][random.random_range(0..3)];
+        let open = complete.state.rules().open().map(|(id, _)| id);
+        let stale_findings = open.filter(|_| random.random_ratio(1, 5)).collect();
+        let result = RuleResult { stale_findings, ..complete.result("r", status, rows) };
+        reduced.evaluate(reduced.state.as_changes(result.clone()));
+        complete.evaluate(result);
+        assert_eq!(reduced.state.hash(), complete.state.hash());
+    }
+    assert!(complete.state.rules().resolved.len() > 10);
+
+    let outdated = reduced.state.as_changes(reduced.result("r", RuleStatus::Ok, vec![row("late")]));
+    reduced.evaluate(reduced.result("r", RuleStatus::Ok, vec![row("early")]));
+    assert_eq!(reduced.evaluate(outdated), Changed::Nothing);
+}
+
+#[test]
+#[ignore = "area tier"]
+fn every_node_of_a_large_fleet_has_its_finding_and_only_changes_are_logged() {
+    let mut catalog = at_level_6(0);
+    let mut evaluate = |nodes: std::ops::Range<usize>| {
+        let rows = nodes.map(|node| RuleRow { node_id: format!("{node:036}"), ..row("disk") }).collect();
+        let result = catalog.state.as_changes(catalog.result("r", RuleStatus::Ok, rows));
+        let logged = result.rows.len() + result.delta.as_ref().unwrap().absent_findings.len();
+        catalog.evaluate(result);
+        let rules = catalog.state.rules();
+        assert_eq!(rules.rule("r").unwrap().status(), RuleStatus::Ok);
+        (logged, rules.open().count(), rules.resolved.len())
+    };
+    assert_eq!(evaluate(0..20_000), (20_000, 20_000, 0));
+    assert_eq!(evaluate(0..20_000), (0, 20_000, 0));
+    assert_eq!(evaluate(1..20_001), (2, 20_001, 0));
+    assert_eq!(evaluate(1..20_001), (1, 20_000, 1));
+    evaluate(0..0);
+    assert_eq!(evaluate(0..0), (20_000, 0, 20_001));
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema;
-use unum_catalog::rules::{ROWS_MAX, VALUE_BYTES_MAX, identity};
+use unum_catalog::rules::{VALUE_BYTES_MAX, identity};
 use unum_proto::stored::{IncidentDetails, RuleRow};
 
 use crate::Error;
@@ -16,8 +16,8 @@ const COLUMNS: [&str; 5] = ["node_type", "node_id", "item", "value", "reference"
 /// An optional column that says whether a row's data is out of date.
 const STALE: &str = "stale";
 
-/// The maximum total size of the values that one rule evaluation returns, in bytes.
-pub(super) const RESULT_BYTES_MAX: usize = 256 * 1024;
+/// The limit on the total size of an evaluation's values, for each row that it may have.
+pub(super) const BYTES_PER_ROW: usize = 264;
 
 pub(super) fn shortened(text: &str, bytes_max: usize) -> String {
     const ELLIPSIS: &str = "…";
@@ -75,6 +75,7 @@ impl Collected {
         &mut self,
         batch: &RecordBatch,
         at: &Positions,
+        rows_max: usize,
         is_stale: impl Fn(&RuleRow) -> bool,
     ) -> Result<(), Error> {
         let values = BatchValues::of(batch)?;
@@ -86,7 +87,7 @@ impl Collected {
             };
             let texts = [0, 1, 2, 3, 4].map(text);
             self.bytes += texts.iter().map(String::len).sum::<usize>();
-            self.is_truncated = self.current.len() + self.stale.len() == ROWS_MAX || self.bytes > RESULT_BYTES_MAX;
+            self.is_truncated = self.current.len() + self.stale.len() == rows_max || self.bytes > rows_max * BYTES_PER_ROW;
             if self.is_truncated {
                 break;
             }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use unum_catalog::rules::{ROWS_MAX, Rules, TEXT_BYTES_MAX, identity};
+use unum_catalog::rules::{Rules, TEXT_BYTES_MAX, identity};
 use unum_proto::model::{Principal, Who};
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, RuleStatus};
 
-use super::collected::{Collected, Positions, RESULT_BYTES_MAX, shortened, shortened_details};
+use super::collected::{BYTES_PER_ROW, Collected, Positions, shortened, shortened_details};
 use super::inputs::Inputs;
 use super::lost_columns::LostColumns;
 use crate::mysql::Dialect;
@@ -160,7 +160,9 @@ impl Engine {
                 true => (
                     RuleStatus::Truncated,
                     format!(
-                        "the result exceeds {ROWS_MAX} rows or {RESULT_BYTES_MAX} bytes; narrow the rule with WHERE"
+                        "the result exceeds {} rows or {} bytes; return fewer rows for each node, or split the rule",
+                        view.state.rule_rows_max(),
+                        view.state.rule_rows_max() * BYTES_PER_ROW,
                     ),
                 ),
                 false => problem
@@ -213,7 +215,7 @@ impl Engine {
         while !rows.is_truncated
             && let Some(batch) = stream.next().await?
         {
-            rows.add(&batch, &positions, is_stale)?;
+            rows.add(&batch, &positions, view.state.rule_rows_max(), is_stale)?;
         }
         if let Some(key) = key {
             self.rule_results.put(rule, key, rows.clone());

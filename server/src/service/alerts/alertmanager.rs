@@ -20,7 +20,7 @@ use super::{BATCH_ALERTS, REPEAT_INTERVAL};
 const RESOLUTIONS_REPEATED_FOR: Duration = Duration::from_secs(5 * 60);
 
 /// The maximum number of resolved alerts that are resent. The oldest are dropped first.
-const RESOLUTIONS_REPEATED_MAX: usize = 10_000;
+const RESOLUTIONS_REPEATED_MAX: usize = 25_000;
 
 /// The annotation that tells a restored cluster's alerts from those of the original.
 const CLUSTER_ID: &str = "cluster_id";

@@ -17,7 +17,7 @@ use super::{BATCH_ALERTS, REPEAT_INTERVAL, incident, slack};
 const GROUP_WAIT: Duration = Duration::from_secs(10);
 
 /// The maximum number of changes that one chat message summarizes.
-const SUMMARIZED_MAX: usize = 10_000;
+const SUMMARIZED_MAX: usize = 50_000;
 
 pub(super) struct Webhook {
     format: Format,

@@ -177,7 +177,9 @@ async fn evaluate(group: &Group, queries: &QueryService, rules: Vec<(&str, &Rule
         let (started, mut batch) = (Instant::now(), RuleResults { sample_id, results: Vec::new() });
         for (name, rule) in rules.by_ref() {
             let result = queries.evaluate_rule(name, rule, &round.state).await;
-            batch.results.extend(Some(result).filter(|result| !(round.awaits_sample && lacks_sample(result))));
+            if !(round.awaits_sample && lacks_sample(&result)) {
+                batch.results.push(group.state_reader().newest().as_changes(result));
+            }
             if batch.encoded_len() >= BATCH_BYTES || started.elapsed() >= BATCH_TIME {
                 break;
             }

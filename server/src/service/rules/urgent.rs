@@ -45,8 +45,8 @@ async fn evaluate(group: &Group, queries: &QueryService) -> Option<Step> {
     let rule = state.rules().rule(RULE).filter(|rule| is_due(&state, rule))?;
     let at_us = clock::now_us();
     let result = queries.evaluate_rule(RULE, rule, &state).await;
-    advances_a_finding(&state, &result)
-        .then(|| Step::UnsampledResults(UnsampledResults { revision: state.revision, at_us, results: vec![result] }))
+    let results = advances_a_finding(&state, &result).then(|| vec![state.as_changes(result)])?;
+    Some(Step::UnsampledResults(UnsampledResults { revision: state.revision, at_us, results }))
 }
 
 /// The latest sample goes first, because its result would be discarded after that of a later revision.
