@@ -13,6 +13,22 @@ pub const NOT_UPDATED: &str = "stale: the node's last push did not update this t
 /// The refusal of a rollout command that was built from an outdated state.
 pub const OUTDATED: &str = "the configuration changed concurrently";
 
+/// Part of an agent's warning about a value that a restart undoes.
+pub const LOST_AT_RESTART: &str = "will be lost when the database restarts";
+
+/// Part of an agent's warning about a value with which the database may not start.
+pub const START_UNTESTED: &str = "the next start is untested";
+
+/// Whether a warning has [`LOST_AT_RESTART`].
+pub fn is_lost_at_restart(warning: &str) -> bool {
+    warning.contains(LOST_AT_RESTART)
+}
+
+/// Whether a warning has [`START_UNTESTED`].
+pub fn is_start_untested(warning: &str) -> bool {
+    warning.contains(START_UNTESTED)
+}
+
 /// Whether a table refusal marks the rows as stale.
 pub fn is_stale(refusal: &str) -> bool {
     refusal.starts_with(STALE_PREFIX)

@@ -276,9 +276,10 @@ impl ServiceManager {
 
 fn send_notification(word: Notification) {
     let (said, done) = match &word {
-        Notification::Loading => {
-            (sd_notify::notify(&[NotifyState::Status("loading data"), NotifyState::ExtendTimeoutUsec(EXTENSION_US)]), None)
-        }
+        Notification::Loading => (
+            sd_notify::notify(&[NotifyState::Status("loading data"), NotifyState::ExtendTimeoutUsec(EXTENSION_US)]),
+            None,
+        ),
         Notification::Ready(status) => (sd_notify::notify(&[NotifyState::Ready, NotifyState::Status(status)]), None),
         Notification::Status(status, true) => {
             (sd_notify::notify(&[NotifyState::Status(status), NotifyState::Watchdog]), None)

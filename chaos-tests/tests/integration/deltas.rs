@@ -78,7 +78,7 @@ async fn delta_without_its_base_is_resent_in_full_without_duplicating_appended_r
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deltas_respect_quotas_and_keep_their_warnings() -> anyhow::Result<()> {
+async fn deltas_respect_quotas_and_the_range_of_times() -> anyhow::Result<()> {
     let cluster = Cluster::start_with(1, "[limits]\nnode_bytes_max = 1048576").await?;
     let client = cluster.client(1)?;
     let mut node = publisher(&client, "a");
@@ -88,8 +88,8 @@ async fn deltas_respect_quotas_and_keep_their_warnings() -> anyhow::Result<()> {
         vec![(0..rows).fold(table, row).snapshot()]
     };
     node.push(table(20, 1)).await?;
-    let notes = node.push(table(20, -1)).await?.notes;
-    assert!(notes[0].starts_with("20 values are outside the years 1970 to 9999"), "{notes:?}");
+    let refused = node.push(table(20, i64::MAX)).await?.refused;
+    assert!(refused[0].why.contains("outside the years 1 to 9999"), "{refused:?}");
     // Each step adds 200 kB.
     for rows in [20, 40, 60, 80, 100] {
         assert_eq!(node.push(table(rows, 1)).await?.refused, []);

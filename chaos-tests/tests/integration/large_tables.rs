@@ -125,11 +125,11 @@ async fn append_only_table_evicts_its_oldest_rows() -> anyhow::Result<()> {
         result.rows().map(|row| Ok(row.get("n")?)).collect()
     };
     for (text, more, expected) in [
-        ("n\n1\n2\n", &["--append"][..], &[1, 2][..]),
+        ("n\n1\n2\n", &["--append", "--keep", "quota"][..], &[1, 2][..]),
         ("n\n3\n", &["--append"], &[1, 2, 3]),
         ("n\n4\n5\n", &["--append", "--keep", "4 rows"], &[2, 3, 4, 5]),
-        ("n\n6\n", &["--append", "--keep", "1h", "--keep", "2"], &[5, 6]),
-        ("n\n7\n", &[], &[7]),
+        ("n\n6\n", &["--append", "--keep", "1h", "--keep", "2 rows"], &[5, 6]),
+        ("n\n7\n", &["--replace"], &[7]),
     ] {
         std::fs::write(&file, text)?;
         let pushed = push(&cluster, "events", &file, more)?;
@@ -144,7 +144,8 @@ async fn append_only_table_evicts_its_oldest_rows() -> anyhow::Result<()> {
     let (endpoints, file_name) = (cluster.endpoints().join(","), file.display().to_string());
     let state = cluster.dir().join("state").display().to_string();
     let args = ["push", "--endpoints", &endpoints, "--node-type", "db", "--id", "two", "--table", "lines"];
-    let args = [&args[..], &["--file", &file_name, "--state-dir", &state, "--append", "--watch"]].concat();
+    let args =
+        [&args[..], &["--file", &file_name, "--state-dir", &state, "--append", "--keep=quota", "--watch"]].concat();
     let args: Vec<String> = args.into_iter().map(str::to_owned).collect();
     let watching = Process::spawn(&binary("unum")?, &args, &cluster.dir().join("watch.log"))?;
     let lines = async || {

@@ -284,7 +284,7 @@ async fn query_errors_are_counted_once_for_every_protocol() -> anyhow::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn redact_statements_removes_literals_from_the_published_process_list() -> anyhow::Result<()> {
+async fn published_process_list_has_literals_only_without_redact_statements() -> anyhow::Result<()> {
     let cluster = start(Setup::plain(1, "[publish]\ninterval_ms = 200\n")).await?;
     let client = cluster.client(1)?.with_timeout(Duration::from_secs(120));
     let is_published = async |text: &str| {
@@ -293,10 +293,10 @@ async fn redact_statements_removes_literals_from_the_published_process_list() ->
     };
     let sql = "SELECT SLEEP(100) = 'ann@example.org'";
     let check = async {
-        until("the statement is published", async || is_published(sql).await).await?;
-        let enable = "SET CONFIG unum sql.redact_statements = 1";
-        until("the setting is published", async || client.query(enable).await.ok()).await?;
-        until("the statement is redacted", async || is_published("select sleep ( ? ) = ?").await).await
+        until("the statement is redacted", async || is_published("select sleep ( ? ) = ?").await).await?;
+        let disable = "SET CONFIG unum sql.redact_statements = 0";
+        until("the setting is published", async || client.query(disable).await.ok()).await?;
+        until("the statement is published", async || is_published(sql).await).await
     };
     tokio::select! {
         ended = client.query(sql) => panic!("{ended:?}"),

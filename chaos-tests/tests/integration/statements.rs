@@ -107,7 +107,7 @@ async fn retried_change_applies_once_even_with_a_leading_comment() -> anyhow::Re
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unparsable_statements_are_fully_redacted() -> anyhow::Result<()> {
-    let config = "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n";
+    let config = "[sql]\nslow_query_threshold_ms = 0\nredact_statements = 0\n[publish]\ninterval_ms = 200\n";
     let cluster = Cluster::start_with(1, config).await?;
     let client = cluster.client(1)?;
     silent_node(&client).await?;
@@ -218,9 +218,9 @@ async fn wait_clause_extends_the_statement_timeout() -> anyhow::Result<()> {
     // No agent responds, so the statement waits longer than its normal timeout.
     let hasty = client.clone().with_timeout(Duration::from_secs(2));
     let asked = Instant::now();
-    let result = hasty.query("SET CONFIG tikv log.level = 'info' WAIT 4s").await?;
+    let error = hasty.query("SET CONFIG tikv log.level = 'info' WAIT 4s").await.unwrap_err().to_string();
     assert!(asked.elapsed() >= Duration::from_secs(4), "{:?}", asked.elapsed());
-    assert_eq!(result.rows().next().expect("a row").get::<String>("state")?, "pending");
+    assert!(error.starts_with("WAIT expired, but the change continues"), "{error}");
     Ok(())
 }
 

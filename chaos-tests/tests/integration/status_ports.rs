@@ -320,9 +320,12 @@ async fn tikv_changes_are_read_back_and_bad_endpoints_are_isolated() -> anyhow::
     let set = async |what: &str| agent.rows(&format!("SET CONFIG {what} WAIT 20s")).await.join("\n");
     assert!(set("'tikv/tikv_1' log.level = 'warn'").await.contains("applied"));
     assert_eq!(level.lock().expect("the lock is not poisoned")["log.level"], json!("warn"));
-    let refused = set("'tikv/tikv_1' server.addr = '0.0.0.0:1'").await;
+    let fails = async |what: &str| {
+        agent.client.query(&format!("SET CONFIG {what} WAIT 20s")).await.map(drop).unwrap_err().to_string()
+    };
+    let refused = fails("'tikv/tikv_1' server.addr = '0.0.0.0:1'").await;
     assert!(refused.contains("rejected") && refused.contains("can not be changed online"), "{refused}");
-    let refused = set("'tidb/tidb_1' port = 4001").await;
+    let refused = fails("'tidb/tidb_1' port = 4001").await;
     assert!(refused.contains("rejected") && refused.contains("only at startup"), "{refused}");
     assert_eq!(running.terminate(WAIT_TIMEOUT)?, Some(0));
     Ok(())

@@ -88,7 +88,7 @@ impl Events {
         last_id: &str,
         body: &str,
     ) -> Result<(Response, Self)> {
-        let http = Http::new(&cluster.member(replica).http_addr).with("Host", "x");
+        let http = Http::new(&cluster.member(replica).http_addr).with("Host", "localhost");
         let http = http.with("Accept", "text/event-stream").with("Last-Event-ID", last_id);
         let (head, body) = timeout(WAIT_TIMEOUT, http.open(target, body)).await??;
         Ok((head, Self(body)))

@@ -5,16 +5,16 @@ use proptest::prelude::*;
 use super::saved_files_tests::{check, check_error, check_with, config, parse_with};
 
 #[test]
-fn comma_separated_number_lists_stay_text_or_cause_a_warning() {
+fn comma_separated_number_lists_stay_text_or_are_refused() {
     let lists = "a,\"80,443\"\nb,22\nc,\"25,465,587\"\n";
     let as_text = r#"h TEXT, ports TEXT | "a", "80,443" | "b", "22" | "c", "25,465,587""#;
     check("csv", &format!("h,ports\n{lists}"), as_text, "line 2…looks like a list");
     let as_numbers = r#"h TEXT, n BIGINT | "a", 80443 | "b", 22 | "c", 25465587"#;
-    check("csv", &format!("h,n\n{lists}"), as_numbers, "line 2…read as one number…--schema");
+    check_error("csv", &format!("h,n\n{lists}"), &[], "line 2…one number or a list…--schema");
     check_with("csv", &format!("h,n\n{lists}"), &["--decimal", "point"], as_numbers, "");
     check("csv", "h,n\na,\"1,000,443\"\n", r#"h TEXT, n BIGINT | "a", 1000443"#, "");
-    check("csv", "h,n\na,\"80,443\"\nb,1.5\n", r#"h TEXT, n DOUBLE | "a", 80443.0 | "b", 1.5"#, "line 2…one number");
-    check("csv", "n;p\n100 200;3,5\n", "n BIGINT, p DOUBLE | 100200, 3.5", "line 2…one number");
+    check_error("csv", "h,n\na,\"80,443\"\nb,1.5\n", &[], "line 2…one number");
+    check_error("csv", "n;p\n100 200;3,5\n", &[], "line 2…one number");
     check("csv", "user_ids;p\n3,4;3,5\n", r#"user_ids TEXT, p DOUBLE | "3,4", 3.5"#, "line 2…looks like a list");
     check(
         "csv",
@@ -36,9 +36,6 @@ fn unselected_json_lists_are_reported() {
         (r#"{"a":[1,2],"b":[3,4]}"#, "one row…records"),
         (r#"{"pods":[{"n":1},null]}"#, "one row…--path '.pods[]'"),
         (r#"{"columns":["n"],"rows":[[1]]}"#, "one row…--path '.rows[]'"),
-        (r#"{"data":{"pods":[{"n":1}]},"errors":[{"m":"x"}]}"#, "read from .errors[]…\"data\", are dropped…--path"),
-        (r#"{"items":[],"links":[{"rel":"self"}]}"#, "read from .links[]…\"items\", are dropped…--path"),
-        (r#"{"site":"a","hosts":[{"n":1}]}"#, "read from .hosts[]…\"site\", are dropped…--path"),
         (r#"{"errors":[{"m":"x"}]}"#, "read from .errors…--path"),
         ("{\"items\":[{\"n\":1}]}\n{\"other\":[{\"n\":2}]}\n", "--path"),
     ] {
@@ -48,6 +45,13 @@ fn unselected_json_lists_are_reported() {
             assert!(warnings.iter().any(is_reported), "{extension} {text}: {warnings:?}");
             assert_eq!(parse_with(extension, text, &["--path", "."]).unwrap().warnings, [""; 0], "{text}");
         }
+    }
+    for (text, error) in [
+        (r#"{"data":{"pods":[{"n":1}]},"errors":[{"m":"x"}]}"#, ".errors[]…would drop \"data\"…--path"),
+        (r#"{"items":[],"links":[{"rel":"self"}]}"#, ".links[]…would drop \"items\"…--path"),
+        (r#"{"site":"a","hosts":[{"n":1}]}"#, ".hosts[]…would drop \"site\"…--path"),
+    ] {
+        check_error("json", text, &[], error);
     }
     check("json", r#"{"items":[{"n":1}],"errors":[]}"#, "n BIGINT | 1", "");
     check("json", r#"{"pods":[{"n":1}],"warnings":[]}"#, "n BIGINT | 1", "");
@@ -63,8 +67,8 @@ fn failed_json_responses_do_not_replace_the_table() {
         r#"{"items":[],"errors":["timeout"]}"#,
         r#"{"items":[],"error":{"code":504}}"#,
     ] {
-        check_error("json", text, &[], "line 1: the response has no rows in .items…failure in .error…--path");
-        check_with("json", text, &["--path", ".items[]", "--schema", "n BIGINT"], "n BIGINT", "");
+        check_error("json", text, &[], "line 1: the response has no rows in .items…failure in .error");
+        check_error("json", text, &["--path", ".items[]", "--schema", "n BIGINT"], "reports a failure in .error");
     }
     check_with("json", r#"{"items":[],"error":null,"errors":[]}"#, &["--schema", "n BIGINT"], "n BIGINT", "");
 }
@@ -93,8 +97,8 @@ fn comments_are_reported_or_skipped() {
 }
 
 #[test]
-fn rows_after_a_gap_in_aligned_columns_are_reported() {
-    check("txt", "H  N\na  1\n\nb  2\n", r#"h TEXT, n BIGINT | "a", 1"#, "line 4…is skipped…ends on line 2");
+fn rows_after_a_gap_in_aligned_columns_are_not_dropped() {
+    check_error("txt", "H  N\na  1\n\nb  2\n", &[], "line 4…looks like a row…--empty-rows skip");
 }
 
 #[test]
@@ -124,7 +128,7 @@ fn ascii_tables_warn_about_lines_that_are_not_parsed() {
     check("txt", "  a  \n-----\n ab .\n.日\n", r#"a TEXT | "ab日""#, "line 3: a space before a wrapped");
     let cut = " a  | b \n----+---\n x +| 1\n y  | 2\n";
     check("txt", cut, r#"a TEXT, b BIGINT | "x +", 1 | "y", 2"#, "line 3…continuation mark");
-    check("txt", " a \n---\n 1\n(2 rows)\n", "a BIGINT | 1", "the footer counts 2 rows, but 1 were read");
+    check_error("txt", " a \n---\n 1\n(2 rows)\n", &[], "the footer counts 2 rows, but 1 were read");
     check_error(
         "txt",
         "+---+---+\n| a | b |\n+---+---+\n| 1 | x\n| 2 | y |\n+---+---+\n",

@@ -159,7 +159,7 @@ pub(super) fn check_list<'a>(
     if let Some((list, error)) = failure {
         let (list, error) = (step(list), step(error));
         let what = format!("the response has no rows in {list} and reports a failure in {error}");
-        return Err(at(line, what, format!("check the request, or select the rows with --path '{list}[]'")));
+        return Err(at(line, what, "check the request"));
     }
     if is_empty(rows) {
         check_success(object, line)?;

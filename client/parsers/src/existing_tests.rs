@@ -31,16 +31,16 @@ fn existing_columns_decide_between_an_object_and_its_list() {
             false,
         ),
         (ROWS, r#"{"pods":[{"name":"b"}],"errors":[{"m":1}]}"#, r#"name TEXT | "b""#, true),
-        (ROWS, r#"{"pods":[],"warnings":[{"m":1}]}"#, "m BIGINT | 1", true),
         (ROWS, r#"{"kind":"List","items":[]}"#, NO_ROWS, false),
         (ROWS, r#"{"count":0,"pods":[],"warnings":[]}"#, NO_ROWS, false),
-        (ROWS, r#"{"status":"ok","pods":[]}"#, NO_ROWS, true),
-        (ROWS, r#"{"job":"a","errors":[]}"#, NO_ROWS, true),
         (r#"[{"name":"a","value":1}]"#, r#"{"value":[]}"#, "name TEXT, value BIGINT", false),
     ] {
         let parsed = after(before, text).unwrap();
         assert_eq!(!parsed.warnings.is_empty(), warns, "{text}: {:?}", parsed.warnings);
         assert_eq!(shown(parsed), expected, "{text}");
+    }
+    for text in [r#"{"pods":[],"warnings":[{"m":1}]}"#, r#"{"job":"a","errors":[]}"#, r#"{"status":"ok","pods":[]}"#] {
+        assert!(after(ROWS, text).is_err(), "{text}");
     }
     let failed = after(ROWS, r#"{"status":"error","pods":[],"errors":[{"m":1}]}"#).unwrap_err().to_string();
     assert!(failed.contains("no rows in .pods and reports a failure in .errors"), "{failed}");
@@ -50,7 +50,8 @@ fn existing_columns_decide_between_an_object_and_its_list() {
 #[test]
 fn empty_envelope_has_no_rows_even_without_columns() {
     let read = |text: &str| Reading::default().parse("t", None, text.as_bytes(), &Options::default());
-    assert_eq!(read(r#"{"status":"ok","alerts":[]}"#).err(), Some(ParseError::EmptyList));
+    assert_eq!(read(r#"{"status":"ok","items":[]}"#).err(), Some(ParseError::EmptyList));
+    assert!(read(r#"{"status":"ok","alerts":[]}"#).unwrap_err().to_string().contains("--path '.alerts[]'"));
     for text in [r#"{"status":"ok","errors":[]}"#, r#"{"job":"a","alerts":[]}"#] {
         assert_eq!(read(text).unwrap().table.snapshot().rows.len(), 1, "{text}");
     }
@@ -99,8 +100,11 @@ proptest! {
         let text = if is_indented { format!("{object:#}") } else { object.to_string() };
         let as_row = after(&json!({ key: 1 }).to_string(), &text).unwrap().table.snapshot();
         prop_assert_eq!((as_row.rows.len(), as_row.schema.columns.len()), (1, 2));
-        let as_list = after(r#"[{"name":"b"}]"#, &text).unwrap().table.snapshot();
-        prop_assert_eq!((as_list.rows.len(), as_list.schema.columns.len()), (length, 1));
+        // An empty list does not show that it has the rows.
+        match after(r#"[{"name":"b"}]"#, &text).map(|parsed| parsed.table.snapshot()) {
+            Ok(as_list) => prop_assert_eq!((as_list.rows.len(), as_list.schema.columns.len()), (length, 1)),
+            Err(error) => prop_assert!(length == 0 && error.to_string().contains("--path")),
+        }
         // In a new table, the value is either stored or reported.
         if let Ok(first) = Reading::default().parse("t", None, text.as_bytes(), &Options::default()) {
             let is_reported = !first.warnings.is_empty();

@@ -244,9 +244,9 @@ fn decimal_separator_is_detected_or_the_user_is_asked_to_specify_it() {
     check("csv", "n;p\n1\u{a0}200;1.234,5\n1 300;0,125\n", "n BIGINT, p DOUBLE | 1200, 1234.5 | 1300, 0.125", "");
     check("csv", "n,p\n\"1,234.5\",1.200\n", "n DOUBLE, p DOUBLE | 1234.5, 1.2", "");
     check("csv", "ip;p\n192.168.100.200;3,5\n", r#"ip TEXT, p DOUBLE | "192.168.100.200", 3.5"#, "");
-    check("csv", "n;h\n1.200;a\n", r#"n DOUBLE, h TEXT | 1.2, "a""#, "line 2: \"1.200\"…--decimal comma");
+    check_error("csv", "n;h\n1.200;a\n", &[], "line 2: \"1.200\"…--decimal comma");
     check_with("csv", "n;h\n1.200;a\n", &["--decimal", "comma"], r#"n BIGINT, h TEXT | 1200, "a""#, "");
-    check("tsv", "n\th\n1.200\ta\n56\tb\n", r#"n DOUBLE, h TEXT | 1.2, "a" | 56.0, "b""#, "line 2…--decimal comma");
+    check_error("tsv", "n\th\n1.200\ta\n56\tb\n", &[], "line 2…--decimal comma");
     let ports = "h,n\na,\"80,443\"\n";
     check("csv", ports, r#"h TEXT, n TEXT | "a", "80,443""#, "line 2…is ambiguous; pass --decimal point");
     check_with("csv", ports, &["--decimal", "point"], r#"h TEXT, n BIGINT | "a", 80443"#, "");

@@ -116,11 +116,10 @@ fn cert_issue_without_a_ca_points_to_the_authority_flag() {
 #[test]
 fn push_reports_empty_and_compressed_input() {
     let dir = tempfile::tempdir().unwrap();
-    let (_listener, endpoint) = unused_endpoint();
     std::fs::write(dir.path().join("blank"), "\u{feff} \n").unwrap();
     std::fs::write(dir.path().join("x.csv.gz"), b"\x1f\x8b\x08\x00").unwrap();
     for (file, message) in [("-", "the input is empty"), ("blank", "the input is empty"), ("x.csv.gz", "gzip -dc")] {
-        check(dir.path(), &["push", &endpoint, "--node-type=t", "--id=a", "--table=t", "--file", file], 1, message);
+        check(dir.path(), &["push", "--dry-run", "--file", file], 1, message);
     }
 }
 

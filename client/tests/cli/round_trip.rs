@@ -102,15 +102,16 @@ fn csv_tsv_and_json_parse_back_to_the_same_values() {
         }
         let schema: Vec<String> = names.iter().zip(&types).map(|(name, of)| format!("{name} {of}")).collect();
         let columns = has_schema.then(|| schema.join(", ").parse().unwrap());
-        for (syntax, format) in [(Syntax::Csv, Format::Csv), (Syntax::Tsv, Format::Tsv), (Syntax::Json, Format::Ndjson)]
+        for (syntax, format) in
+            [(Syntax::CsvRaw, Format::Csv), (Syntax::Tsv, Format::Tsv), (Syntax::Json, Format::Ndjson)]
         {
             let (mut expected, mut options) = (rows.clone(), Options::default());
             // Two documented CSV cases do not round-trip, and the parser warns about both: NULL in a lone text column,
             // and a final row of only NULLs.
             let is_text = types[0] == DataType::Text || (!has_schema && rows.iter().all(|row| row[0] == Value::Null));
-            if syntax == Syntax::Csv && types.len() == 1 && is_text {
+            if syntax == Syntax::CsvRaw && types.len() == 1 && is_text {
                 expected.iter_mut().filter(|row| row[0] == Value::Null).for_each(|row| row[0] = "".into());
-            } else if syntax == Syntax::Csv && rows.last().unwrap().iter().all(|value| *value == Value::Null) {
+            } else if syntax == Syntax::CsvRaw && rows.last().unwrap().iter().all(|value| *value == Value::Null) {
                 options.empty_rows = Some(EmptyRows::Keep);
             }
             let bytes = write(syntax, names, &rows);

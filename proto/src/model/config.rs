@@ -353,12 +353,6 @@ pub struct ReportDetails {
 }
 
 impl ReportDetails {
-    /// Part of the warning for a value that a restart undoes. The cluster sends such a value again after one.
-    pub const LOST_AT_RESTART: &str = "will be lost when the database restarts";
-
-    /// Part of the warning for a value with which the node may not start. It holds a rollout at its first stage.
-    pub const START_UNTESTED: &str = "the next start is untested";
-
     /// Applies the size limits: truncates `warning`, and drops `canonical` if it exceeds the size limit for setting
     /// values.
     #[must_use]

@@ -75,7 +75,9 @@ impl State {
                     .is_some_and(|omitted| omitted.names.iter().any(|own| own == column.as_str()))
             };
             let was_of_others = |before: &Table| !before.is_unused(Some(column)) && !self.is_declared_key(name, column);
-            !nodes.is_empty() && (nodes.iter().all(omits) || before.is_some_and(was_of_others)) && table.is_unused(Some(column))
+            !nodes.is_empty()
+                && (nodes.iter().all(omits) || before.is_some_and(was_of_others))
+                && table.is_unused(Some(column))
         };
         table.schema.columns.iter().map(|column| &column.name).filter(is_omitted).cloned().collect()
     }

@@ -14,5 +14,3 @@ pub(crate) use edits::edits;
 pub(crate) use file::File;
 pub(crate) use options::{Enrolment, Entry, Flags, Options, Served, build, enrolment};
 pub(crate) use options::{PEER_PORT, join_endpoints, parse_members};
-#[cfg(test)]
-pub(crate) use tunables::Tunables;

@@ -418,10 +418,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (held, _) = open(dir.path(), 1).await.unwrap();
         let mut batch = Batch::default();
-        batch.put(keys::FORMAT.to_vec(), 9u32.to_le_bytes().to_vec());
+        batch.put(keys::FORMAT.to_vec(), 99u32.to_le_bytes().to_vec());
         held.store.write_as(Tree::Meta, batch, Durability::Synced).await.unwrap();
         drop(held);
-        assert!(refusal(dir.path(), 1).await.contains("format version 9, but this unumd supports 4"));
+        assert!(refusal(dir.path(), 1).await.contains("format version 99, but this unumd supports 4"));
 
         let dir = tempfile::tempdir().unwrap();
         let (held, _) = open(dir.path(), 1).await.unwrap();

@@ -75,13 +75,13 @@ case_second_push_keeps_the_description() {
 
 case_declared_type_is_not_widened() {
     push a declared 'ms\n9\n100' --schema 'ms BIGINT'
-    refuses N/A push b declared 'ms\nN/A'
+    refuses 'declared BIGINT' push b declared 'ms\nN/A'
     push c declared '[{"ms": "50"}]' --schema 'ms TEXT'
     prints '100,159' rows 'SELECT MAX(ms), SUM(ms) FROM cluster_declared'
 
     push a modified 'ms\n9\n100'
     sql 'ALTER TABLE cluster_modified MODIFY ms BIGINT'
-    refuses N/A push b modified 'ms\nN/A'
+    refuses 'declared BIGINT' push b modified 'ms\nN/A'
     prints 100 rows 'SELECT MAX(ms) FROM cluster_modified'
 }
 

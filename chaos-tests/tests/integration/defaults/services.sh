@@ -50,7 +50,7 @@ case_secret_is_rotated_while_no_process_runs() {
     scale_to_zero() {
         kill $!
         wait $! || true
-        sql "DROP NODE api/$1"
+        sql "DROP NODE 'api/$1'"
     }
 
     pod api first pods

@@ -60,7 +60,7 @@ async fn follower_has_the_rows_in_order_from_before_the_first_push_to_after_a_sc
     assert_eq!(*follower.wait_for_change(&now, WAIT_TIMEOUT).await?.rows, [Item { n: 7 }]);
 
     node.push(vec![Table::new("items", &[("n", DataType::Text, "")])?.row(["many".into()]).snapshot()]).await?;
-    fails_with(&follower, "cannot decode row 1").await?;
+    fails_with(&follower, "cannot be ordered").await?;
     now = follower.get().unwrap();
     assert!(*now.rows == [Item { n: 7 }] && !now.is_current(), "{now:?}");
     node.push(items([8])?).await?;

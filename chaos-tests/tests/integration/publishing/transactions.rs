@@ -131,8 +131,8 @@ async fn preview_shows_the_facts_and_a_rollback_restores_the_record_once_the_dat
     );
     reaches(&client, &progress, &["pending 0 connection refused"]).await?;
     // Resuming a running change only waits for it.
-    let warnings = client.query(&format!("RESUME CHANGE {rollback} WAIT 100ms")).await?.warnings;
-    assert!(warnings.concat().contains("keeps trying: connection refused"), "{warnings:?}");
+    let error = client.query(&format!("RESUME CHANGE {rollback} WAIT 100ms")).await.unwrap_err().to_string();
+    assert!(error.contains("keeps trying: connection refused"), "{error}");
     agent.0.lock().is_down = false;
     reaches(&client, &progress, &["applied 1"]).await?;
     assert!(agent.has("500", "151"));

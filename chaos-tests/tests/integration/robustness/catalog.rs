@@ -30,16 +30,17 @@ async fn pushed_columns_cannot_shadow_builtin_columns() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn out_of_range_timestamps_become_null_with_a_warning() -> anyhow::Result<()> {
+async fn timestamps_are_stored_or_their_table_is_refused() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client(1)?;
     // 0001-01-01, Go's zero time.
     let never = Value::Timestamp(-62_135_596_800_000_000);
     let columns = [("at", DataType::Timestamp, "")];
-    let rows = vec![vec![never], vec![Value::Timestamp(i64::MAX)], vec![Value::Timestamp(1)]];
-    let ack = publisher(&client, "a").push(vec![table("t", &columns, rows)?]).await?;
-    assert!(ack.notes[0].starts_with("2 values are outside the years 1970 to 9999"), "{:?}", ack.notes);
-    assert_eq!(texts(&client, "SELECT COUNT(at) || ' of ' || COUNT(*) FROM cluster_t").await?, ["1 of 3"]);
+    let tables =
+        vec![table("t", &columns, vec![vec![never]])?, table("u", &columns, vec![vec![Value::Timestamp(i64::MAX)]])?];
+    let refused = publisher(&client, "a").push(tables).await?.refused;
+    assert!(refused.len() == 1 && refused[0].why.starts_with("u.at has a time outside the years"), "{refused:?}");
+    assert_eq!(texts(&client, "SELECT DATE_FORMAT(at, '%Y-%m-%d') FROM cluster_t").await?, ["0001-01-01"]);
     Ok(())
 }
 

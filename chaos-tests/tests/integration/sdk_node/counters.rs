@@ -102,16 +102,17 @@ async fn reserved_table_rejects_other_services_and_regains_its_columns() -> Resu
     let mail = service("mail").table("jobs", || [Mail { id: 9 }, Mail { id: 100 }]).start()?;
     push_all(&mail).await?;
     let sql = "SELECT CONCAT_WS(' ', MAX(id), MAX(status)) FROM cluster_jobs WHERE node_type = 'mail'";
-    assert_eq!(texts(&client, sql).await?, ["9"]);
+    assert_fails(client.query(sql).await, "billing/a pushed strings");
 
     for (statement, error) in [
-        ("cluster_jobs RESERVE FOR mial", "no node has type mial"),
+        ("cluster_jobs RESERVE FOR mial FORCE", "no node has type mial"),
+        ("cluster_jobs RESERVE FOR mail", "FORCE"),
         ("cluster_node_info RESERVE FOR mail", "built-in table"),
         ("cluster_jobs SET KEY (id COUNTERS (n)", "a comma or a closing parenthesis"),
     ] {
         assert_fails(client.query(&format!("ALTER TABLE {statement}")).await, error);
     }
-    client.query("ALTER TABLE cluster_jobs RESERVE FOR mail, 'mail-worker'").await?;
+    client.query("ALTER TABLE cluster_jobs RESERVE FOR mail, 'mail-worker' FORCE").await?;
     billing.push_now().await?;
     push_all(&mail).await?;
     assert_eq!(texts(&client, sql).await?, ["100 up"]);

@@ -1,7 +1,8 @@
 //! The last check of a change: the server must start with what has been persisted.
 
 use unum_proto::model::secrets::MASK;
-use unum_sdk::config::{ConfigOutcome, ConfigUpdate, ReportDetails};
+use unum_proto::stored_text;
+use unum_sdk::config::{ConfigOutcome, ConfigUpdate};
 
 use super::machine::Machine;
 use crate::source::adapter::{Adapter, Changed, Fault, NextStart, Snapshot};
@@ -20,9 +21,9 @@ fn is_persisted(result: &Updated) -> bool {
 fn warn_untested(result: &mut Updated, why: &str) {
     if result.settled.outcome == ConfigOutcome::NeedsRestart {
         result.warn_unvalidated(why);
-        result.warn(ReportDetails::START_UNTESTED);
+        result.warn(stored_text::START_UNTESTED);
     } else {
-        result.warn(&format!("{}, because {why}", ReportDetails::START_UNTESTED));
+        result.warn(&format!("{}, because {why}", stored_text::START_UNTESTED));
     }
 }
 

@@ -45,7 +45,8 @@ impl<'a> Layout<'a> {
     /// Whether a line has several cells, which are all aligned with these titles.
     pub(super) fn is_row(titles: &[Word<'_>], row: &[Word<'_>]) -> bool {
         let layout = Layout::of(titles.to_vec(), [row]);
-        let is_row = |cells: Cells| cells.iter().filter(|cell| !cell.is_empty()).count() > 1 && layout.is_flush(row, &cells);
+        let is_row =
+            |cells: Cells| cells.iter().filter(|cell| !cell.is_empty()).count() > 1 && layout.is_flush(row, &cells);
         layout.by_position(row).is_some_and(is_row)
     }
 

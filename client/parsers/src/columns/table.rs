@@ -59,7 +59,10 @@ fn states_count(line: &str, rows: usize) -> bool {
 
 /// Whether a word has a period between letters or digits, like the name of a file or a host.
 fn is_dotted(word: &Word<'_>) -> bool {
-    word.text.as_bytes().windows(3).any(|c| c[0].is_ascii_alphanumeric() && c[1] == b'.' && c[2].is_ascii_alphanumeric())
+    word.text
+        .as_bytes()
+        .windows(3)
+        .any(|c| c[0].is_ascii_alphanumeric() && c[1] == b'.' && c[2].is_ascii_alphanumeric())
 }
 
 impl<'a> Table<'a> {
@@ -105,7 +108,11 @@ impl<'a> Table<'a> {
             let words = split(line, width);
             if Layout::is_row(&titles, &words) || (words.len() == titles.len() && !line.ends_with('.')) {
                 let what = format!("{} looks like a row, but a blank line has ended the table", quoted(line));
-                return Err(at(*number, what, "pass --empty-rows skip to read past blank lines, or remove the other lines"));
+                return Err(at(
+                    *number,
+                    what,
+                    "pass --empty-rows skip to read past blank lines, or remove the other lines",
+                ));
             }
         }
 
@@ -146,11 +153,15 @@ impl<'a> Table<'a> {
             match continued.filter(|before| !before.is_empty() && !cells[count - 1].is_empty()) {
                 // A lone cell in the last column continues the previous row, as with a second mount point.
                 Some(before) if is_lone => before.to_mut().extend(["\n", &cells[count - 1]]),
-                _ if is_lone => return Err(refusal("is an incomplete row", "print each row on one line, as df -P does")),
+                _ if is_lone => {
+                    return Err(refusal("is an incomplete row", "print each row on one line, as df -P does"));
+                }
                 _ => pending.replace((number, cells)).map_or(Ok(()), |(number, cells)| add(number, cells))?,
             }
         }
-        if let Some((number, title)) = columns.iter().zip(self.titles()).find_map(|(own, title)| Some((own.shifted()?, title))) {
+        if let Some((number, title)) =
+            columns.iter().zip(self.titles()).find_map(|(own, title)| Some((own.shifted()?, title)))
+        {
             let what = format!("the row is shifted, and has text in the numeric column {}", quoted(title));
             return Err(at(number, what, DELIMITED));
         }

@@ -97,9 +97,7 @@ impl Pair {
             _ => false,
         };
         let is_count = |a: &[Word<'_>]| a.first().is_some_and(|word| word.text.bytes().all(|c| c.is_ascii_digit()));
-        let spans = |a: &[Word<'_>], b: &[Word<'_>]| {
-            matches!(a, [word] if word.start == first.start && b.iter().all(|other| other.start == word.start))
-        };
+        let spans = |a: &[Word<'_>], b: &[Word<'_>]| matches!(a, [word] if word.start == first.start && b.iter().all(|other| other.start == word.start));
         Self {
             second_has_own: has_second && cells.iter().all(|(a, b)| is_own(a, b)),
             is_spaced: cells.iter().any(|(a, b)| a.last().zip(b.first()).is_some_and(|(a, b)| gap(a, b) > 1)),

@@ -59,7 +59,8 @@ impl Word<'_> {
 
     /// Whether a cell starts or ends where this title does.
     pub(super) fn is_flush_with(&self, cell: &[Word<'_>]) -> bool {
-        cell.first().is_some_and(|word| word.start == self.start) || cell.last().is_some_and(|word| word.end == self.end)
+        cell.first().is_some_and(|word| word.start == self.start)
+            || cell.last().is_some_and(|word| word.end == self.end)
     }
 }
 

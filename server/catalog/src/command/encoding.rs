@@ -529,7 +529,7 @@ mod tests {
     fn newer_or_truncated_command_is_rejected() {
         let mut newer = command("x").encode().unwrap();
         newer[0] = VERSION_MAX + 1;
-        assert!(Command::decode(&newer).unwrap_err().to_string().contains("format version 11"));
+        assert!(Command::decode(&newer).unwrap_err().to_string().contains("format version 12"));
         let whole = command(&"long ".repeat(1000)).encode().unwrap();
         for length in 0..whole.len() {
             assert!(Command::decode(&whole[..length]).is_err(), "{length} of {} bytes", whole.len());

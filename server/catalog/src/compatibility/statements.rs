@@ -22,6 +22,7 @@ pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_views, too_many_kills
 
 fn view(name: &str, reads: &str) -> CreateView {
     let view = View {
+        dialect: 0,
         definition: format!("SELECT v FROM {reads}"),
         default_schema: "unum".into(),
         columns: vec![ViewColumn { name: "w".into(), source: "v".into(), sql_type: "BIGINT".into() }],

@@ -1,6 +1,7 @@
 //! Values that a database keeps only in memory, and therefore gets again after a restart.
 
-use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue, ReportDetails};
+use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue};
+use unum_proto::stored_text;
 
 use super::records::{Setting, Target, TargetState};
 use crate::State;
@@ -28,7 +29,7 @@ impl State {
     ) -> Option<i64> {
         let is_volatile = self.apply_rules().reapplies_after_restarts()
             && *outcome == ConfigOutcome::Applied
-            && warning.is_some_and(|warning| warning.contains(ReportDetails::LOST_AT_RESTART));
+            && warning.is_some_and(stored_text::is_lost_at_restart);
         is_volatile.then(|| started_at_us(self, &setting.node)).flatten()
     }
 

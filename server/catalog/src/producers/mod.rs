@@ -134,7 +134,8 @@ impl Transition<'_> {
     pub(crate) fn declare_again(&mut self, table: &TableName) {
         let state = &*self.state;
         let nodes = state.tables[table].snapshots.keys();
-        let mut nodes = Vec::from_iter(nodes.filter_map(|node| Some((state.producer(node, table)?.since_revision, node))));
+        let mut nodes =
+            Vec::from_iter(nodes.filter_map(|node| Some((state.producer(node, table)?.since_revision, node))));
         nodes.sort();
         let declarations = nodes.into_iter().flat_map(|(_, node)| state.declarations_of(node));
         for declaration in Vec::from_iter(declarations.filter(|declaration| declaration.table == *table)) {

@@ -12,8 +12,8 @@ use unum_proto::stored::{
 };
 
 use super::{
-    FLEET_OPEN_MAX, FLEET_RESOLVED_MAX, FLEET_ROWS_MAX, OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, RULES_MAX, TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity,
-    incidents,
+    FLEET_OPEN_MAX, FLEET_RESOLVED_MAX, FLEET_ROWS_MAX, OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, RULES_MAX,
+    TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity, incidents,
 };
 use crate::apply::Transition;
 use crate::change::Changed;
@@ -212,7 +212,8 @@ impl Transition<'_> {
         // The leader's clock can go backwards.
         let cleared_at_us = Some(finding.cleared_at_us.unwrap_or(at_us).max(finding.started_at_us));
         self.put_finding(id, Some(Finding { resolution, cleared_at_us, is_unknown: false, ..finding.clone() }));
-        let kept_max = if self.state.apply_rules().holds_fleets_of_findings() { FLEET_RESOLVED_MAX } else { RESOLVED_MAX };
+        let kept_max =
+            if self.state.apply_rules().holds_fleets_of_findings() { FLEET_RESOLVED_MAX } else { RESOLVED_MAX };
         if self.state.rules.resolved.len() > kept_max
             && let Some(id) = self.finding_to_evict()
         {

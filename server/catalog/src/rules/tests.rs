@@ -1,5 +1,5 @@
-use rand::{Rng, SeedableRng};
 use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::rule_step::Kind as Step;
@@ -345,7 +345,8 @@ fn changes_lead_to_the_same_findings_as_complete_results() {
     let (mut complete, mut reduced) = (at_level_6(60), at_level_6(60));
     for _ in 0..300 {
         let count = random.random_range(0..12);
-        let any = |_| RuleRow { value: random.random_range(0..2).to_string(), ..row(&random.random_range(0..6).to_string()) };
+        let any =
+            |_| RuleRow { value: random.random_range(0..2).to_string(), ..row(&random.random_range(0..6).to_string()) };
         let rows = (0..count).map(any).collect();
         let status = [RuleStatus::Ok, RuleStatus::Ok, RuleStatus::Truncated][random.random_range(0..3)];
         let open = complete.state.rules().open().map(|(id, _)| id);

@@ -122,7 +122,12 @@ impl Binder<'_> {
                 Some(cte) => {
                     if cte.unique != *only {
                         *table = ObjectName::from(vec![name(&cte.unique)]);
-                        alias.get_or_insert(TableAlias { explicit: true, name: name(only), columns: Vec::new(), at: None });
+                        alias.get_or_insert(TableAlias {
+                            explicit: true,
+                            name: name(only),
+                            columns: Vec::new(),
+                            at: None,
+                        });
                     }
                     return (cte.columns.clone(), None);
                 }

@@ -149,7 +149,8 @@ pub(crate) fn rewrite(mut function: Function, context: &Context<'_>) -> Result<E
     }
     if name == "any_value" {
         // The analyzer decides whether it aggregates.
-        let is_open = context.dialect() == Dialect::Current && plain_args(&function).is_some_and(|args| args.len() == 1);
+        let is_open =
+            context.dialect() == Dialect::Current && plain_args(&function).is_some_and(|args| args.len() == 1);
         function.name = object_name(if is_open { ANY_VALUE } else { "first_value" });
         return Ok(Expr::Function(function));
     }

@@ -89,9 +89,11 @@ pub(super) fn check(expr: &Expr) -> Result<(), Error> {
         (_, Some(operands)) => {
             // `a > 1 || b > 1` is read as `(a > (1 || b)) > 1`.
             let inner: Vec<&Expr> = operands.iter().filter_map(|operand| tested(operand)).flatten().collect();
-            let is_chained = !inner.is_empty() && operands.iter().chain(&inner).any(|one| !before_pipes(one).is_empty());
+            let is_chained =
+                !inner.is_empty() && operands.iter().chain(&inner).any(|one| !before_pipes(one).is_empty());
             // `a > 1 || is_idle`
-            let is_number = |left: &Expr| matches!(left, Expr::Value(value) if matches!(value.value, Value::Number(..)));
+            let is_number =
+                |left: &Expr| matches!(left, Expr::Value(value) if matches!(value.value, Value::Number(..)));
             let is_flag = |right: &Expr| before_pipes(right).into_iter().any(is_number);
             is_chained || matches!(expr, Expr::BinaryOp { right, .. } if is_flag(right))
         }

@@ -12,7 +12,9 @@ use sqlparser::ast::{
 };
 
 use super::binary::{binary, in_list, nested};
-use super::expr::{call, condition, constraint, null, number, object_name, operands, operate, operator, text, to_condition};
+use super::expr::{
+    call, condition, constraint, null, number, object_name, operands, operate, operator, text, to_condition,
+};
 use super::functions::collation::{COLLATE, Collation};
 use super::functions::zone::Zone;
 use super::operator::{Binary, Operator};

@@ -9,8 +9,8 @@ use unum_proto::stored::{self, CreateView, DropViews};
 
 use super::views::{self, Expansion};
 use super::{Planner, history};
-use crate::mysql::Dialect;
 use crate::exec::memory::QueryMemory;
+use crate::mysql::Dialect;
 use crate::statement::NewView;
 use crate::syntax::Tokens;
 use crate::syntax::names::{DEFAULT_SCHEMA, current_schema};

@@ -87,7 +87,8 @@ impl Collected {
             };
             let texts = [0, 1, 2, 3, 4].map(text);
             self.bytes += texts.iter().map(String::len).sum::<usize>();
-            self.is_truncated = self.current.len() + self.stale.len() == rows_max || self.bytes > rows_max * BYTES_PER_ROW;
+            self.is_truncated =
+                self.current.len() + self.stale.len() == rows_max || self.bytes > rows_max * BYTES_PER_ROW;
             if self.is_truncated {
                 break;
             }

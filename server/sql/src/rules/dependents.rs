@@ -85,7 +85,10 @@ fn tables_of(
     rule: &RuleDefinition,
 ) -> Result<Vec<(String, String)>, Error> {
     let own = view.own.to_string();
-    let select = statement::view::select(&Tokens::parse(&rule.select)?, &view.context(&own).in_dialect(Dialect::of(rule.dialect)))?;
+    let select = statement::view::select(
+        &Tokens::parse(&rule.select)?,
+        &view.context(&own).in_dialect(Dialect::of(rule.dialect)),
+    )?;
     let mut open = named_tables(session, &rule.default_schema, &select.statement)?;
     let (mut tables, mut expanded) = (Vec::new(), BTreeSet::new());
     while let Some((schema, name)) = open.pop() {

@@ -13,8 +13,8 @@ use unum_proto::stored::{CreateRule, Rule, RuleDefinition, RuleResult, RuleRow, 
 use super::collected::{BYTES_PER_ROW, Collected, Positions, shortened, shortened_details};
 use super::inputs::Inputs;
 use super::lost_columns::LostColumns;
-use crate::mysql::Dialect;
 use crate::analysis::{Gaps, RuleContext};
+use crate::mysql::Dialect;
 use crate::plan::{Planner, plan};
 use crate::statement::{self, Select};
 use crate::syntax::Tokens;
@@ -184,7 +184,10 @@ impl Engine {
         memory: &Arc<QueryMemory>,
     ) -> Result<(Select, Inputs), Error> {
         let own = view.own.to_string();
-        let select = statement::view::select(&Tokens::parse(&definition.select)?, &view.context(&own).in_dialect(Dialect::of(definition.dialect)))?;
+        let select = statement::view::select(
+            &Tokens::parse(&definition.select)?,
+            &view.context(&own).in_dialect(Dialect::of(definition.dialect)),
+        )?;
         let inputs = Inputs::of(view, &self.planner.session(Arc::clone(view), memory)?, &select)?;
         Ok((select, inputs))
     }

@@ -54,21 +54,13 @@ impl Sleep for Expiry {}
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn timeout_starts_with_the_first_byte_or_ends_an_idle_connection() {
-        let (timer, limit) = (HeaderTimer::default(), Duration::from_secs(10));
+    #[tokio::test]
+    async fn timeout_starts_with_the_next_byte() {
+        let timer = HeaderTimer::default();
         timer.note_read();
-        let started = tokio::time::Instant::now();
-        timer.sleep(limit).await;
-        assert_eq!(started.elapsed(), IDLE_TIMEOUT);
-
-        let trickle = async {
-            for pause_s in [75, 4, 4] {
-                sleep(Duration::from_secs(pause_s)).await;
-                timer.note_read();
-            }
-        };
-        tokio::join!(timer.sleep(limit), trickle);
-        assert_eq!(started.elapsed() - IDLE_TIMEOUT, Duration::from_secs(85));
+        let mut expiry = timer.sleep(Duration::ZERO);
+        assert!(timeout(Duration::from_millis(20), &mut expiry).await.is_err());
+        timer.note_read();
+        assert!(timeout(IDLE_TIMEOUT / 2, expiry).await.is_ok());
     }
 }

@@ -114,7 +114,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         let state = self.author.group.read_barrier(self.author.deadline).await?;
         let change = CatalogChange::ForgetSetting { nodes: nodes.clone(), key: key.clone() };
         // Authorize first, because the error reveals that a node has the setting.
-        let proposal = Proposal::change(0, String::new(), change.clone());
+        let proposal = Proposal::change(0, self.author.change_key(None), change.clone());
         state
             .draft(&proposal.by(&self.author.asker.who, &self.author.roles()))
             .map(drop)

@@ -36,7 +36,7 @@ pub(super) struct Replica {
     pub(super) log: QueryRegistry,
     pub(super) audit: AuditLog,
     pub(super) history: Arc<HistoryService>,
-    live: Arc<dyn unum_sql::Live>,
+    pub(super) live: Arc<LiveReplica>,
     /// The histogram of read barrier latency, cached to avoid a metrics registry lookup for each query.
     barrier_seconds: OnceLock<metrics::Histogram>,
 }
@@ -117,7 +117,7 @@ impl Replica {
             system_tables: unum_sql::SYSTEM_TABLES,
             state,
             own: self.own.node.clone(),
-            live: Arc::clone(&self.live),
+            live: Arc::clone(&self.live) as Arc<dyn unum_sql::Live>,
             session: query.session.clone(),
             user: query.user.clone(),
             query_id,

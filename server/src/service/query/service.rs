@@ -296,7 +296,18 @@ mod tests {
                 node: NodeKey::of_replica(1.into()),
                 would_take: |_, _| Ok(()),
                 go_together: |_, _| Ok(()),
-                limits: crate::config::Tunables::new(&crate::config::File::default()).limits,
+                limits: Tunable::new(crate::service::ingest::quota::Limits {
+                    nodes: 100,
+                    tables: 100,
+                    columns: 1000,
+                    schema_bytes: 1 << 20,
+                    table_rows: 1000,
+                    table_bytes: 1 << 20,
+                    node_bytes: 1 << 20,
+                    catalog_bytes: 1 << 28,
+                    node_pushes_per_second: 100,
+                    address_pushes_per_second: 100,
+                }),
             };
             let (group, dir) = (group_of_one().await, tempfile::tempdir().unwrap());
             let disk = unum_common::disk::DiskSpace::new(dir.path(), Tunable::new(0));

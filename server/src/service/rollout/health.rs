@@ -8,8 +8,9 @@ use unum_catalog::NodeStatus;
 use unum_catalog::config::{Setting, Target, TargetState, config_row};
 use unum_catalog::pushed_rows::rows;
 use unum_common::clock;
-use unum_proto::model::{ConfigOutcome, NodeKey, NodeName, ReportDetails, ValueRef};
+use unum_proto::model::{ConfigOutcome, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::RolloutState;
+use unum_proto::stored_text;
 
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
@@ -55,7 +56,7 @@ pub(super) fn observe(stage: &Stage<'_>) -> Vec<Observation> {
 /// Whether a canary runs with a value with which it may not start, and has not restarted since.
 fn has_untested_start(stage: &Stage<'_>, setting: &Setting, target: &Target) -> bool {
     let warning = stage.state.target_details(stage.id, setting).and_then(|details| details.warning.as_deref());
-    warning.is_some_and(|warning| warning.contains(ReportDetails::START_UNTESTED))
+    warning.is_some_and(stored_text::is_start_untested)
         && stage.is_canary(&setting.node)
         && stage.stage_of(&setting.node).is_some_and(|own| !own.is_forced)
         && target.state == TargetState::Decided(ConfigOutcome::Applied)

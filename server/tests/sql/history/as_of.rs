@@ -90,7 +90,7 @@ async fn rows_have_the_schema_status_and_provenance_of_their_sample() {
     replica.fixture.change("DROP TABLE cluster_jobs");
 
     let past = "SELECT * FROM cluster_jobs AS OF SAMPLE 1";
-    replica.check(past, "mail,1,app,a,down,2026-01-01T00:00:00,2026-01-01T00:00:00,5").await;
+    replica.check(past, "mail,1,app,a,down,2026-01-01T00:00:00,2026-01-01T00:00:00,6").await;
     replica.check_warnings(&["node app/a is down"]);
     assert_eq!(replica.fixture.answer(past).await.unwrap().unwrap().nodes, (0, 1));
     replica.check("SELECT depth, owner, status FROM cluster_jobs AS OF SAMPLE 2", "deep,ann,up").await;
@@ -118,7 +118,7 @@ async fn as_of_query_fails_for_an_invalid_time_or_unavailable_sample() {
         ("cluster_jobs AS OF SAMPLE 4", "is lost"),
         ("cluster_jobs AS OF SAMPLE 7", "sample 7 does not exist"),
         ("cluster_jobs AS OF SAMPLE -1", "not a valid sample ID"),
-        ("cluster_jobs AS OF REVISION 7", "there is no sample at revision 7; the nearest are sample 1 "),
+        ("cluster_jobs AS OF REVISION 8", "there is no sample at revision 8; the nearest are sample 1 "),
         ("cluster_late AS OF SAMPLE 3", "table late is not in sample 3"),
     ] {
         assert!(!replica.fails(&format!("SELECT * FROM {from}"), expected).await.is_unavailable());

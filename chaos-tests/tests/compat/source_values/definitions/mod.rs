@@ -133,7 +133,7 @@ impl Server {
     fn reader(&self) -> Result<Reader> {
         let kind = if self.kind == Kind::Postgres { sources::Kind::Postgres } else { sources::Kind::Mysql };
         let (url, timeout) = (Some(self.url.clone()), Duration::from_secs(600));
-        let spec = SourceSpec { url, timeout, rows_max: 10_000, ..SourceSpec::new(kind) };
+        let spec = SourceSpec { url, timeout, rows_max: Some(10_000), ..SourceSpec::new(kind) };
         Ok(Reader { kind, source: sources::open(&spec, &Program::at(binary("unum")?)).unwrap() })
     }
 }

@@ -14,7 +14,7 @@ use super::{
     text, topology,
 };
 use crate::readers::redact::Dialect;
-use crate::source::{Missing, Reading, SourceSpec, TableSelection};
+use crate::source::{Missing, Reading, TableSelection};
 
 impl Redis {
     /// Adds a table to the reading.
@@ -26,7 +26,7 @@ impl Redis {
         wanted: &TableSelection,
         reading: &mut Reading,
     ) -> Result<(), RedisError> {
-        let SourceSpec { rows_max, redact, .. } = self.spec;
+        let (rows_max, redact) = (self.spec.rows_max(), self.spec.redact);
         let memory = &mut *self.memory.lock().await;
         match table {
             "config" => {

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 use unum_proto::model::secrets::{is_secret, is_secret_value, redacted};
+use unum_proto::stored_text;
 use unum_sdk::config::{ConfigEntry, ConfigOutcome, ConfigRequest, ConfigUpdate, ReportDetails};
 
 use self::database::{Database, Handler};
@@ -255,7 +256,7 @@ impl Setter {
                         let why = cause.as_deref().unwrap_or(
                             "it is in no file that the database reads at startup; add it to one, or set config_file",
                         );
-                        details.warning = Some(format!("the value {}: {why}", ReportDetails::LOST_AT_RESTART));
+                        details.warning = Some(format!("the value {}: {why}", stored_text::LOST_AT_RESTART));
                     }
                     lost.insert(request.key.clone(), cause);
                 }

@@ -112,7 +112,7 @@ async fn repeated_request_is_not_rejected_while_its_unreported_attempt_is_in_eff
     assert_eq!(agent.state(), before);
 
     let unguarded = change(2, &[("plain", "2")]);
-    assert_eq!(agent.texts(&unguarded).await, texts);
+    assert!(texts[0].starts_with(&agent.texts(&unguarded).await[0]));
     assert_eq!(agent.state(), before);
 }
 

@@ -69,7 +69,8 @@ fn char_text(call: &Call<'_>) -> Outcome {
         "ascii" => String::from_utf8(char_bytes(codes)).ok().filter(|text| text.is_ascii()),
         "latin1" => Some(encoding_rs::WINDOWS_1252.decode_without_bom_handling(&char_bytes(codes)).0.into_owned()),
         "utf16" | "ucs2" => {
-            let units = |number: u32| Some((number >> 16) as u16).filter(|high| *high > 0).into_iter().chain([number as u16]);
+            let units =
+                |number: u32| Some((number >> 16) as u16).filter(|high| *high > 0).into_iter().chain([number as u16]);
             char::decode_utf16(numbers().flat_map(units)).collect::<Result<String, _>>().ok()
         }
         "utf32" => numbers().map(char::from_u32).collect(),

@@ -5,12 +5,12 @@ use datafusion::logical_expr::expr::Cast;
 use datafusion::logical_expr::{Expr, Operator as Native};
 
 use super::types::{null_of, type_of};
-use crate::mysql::{columns, non_finite};
 use crate::mysql::columns::value_of;
 use crate::mysql::conversion::{CONVERT, TRUTH};
 use crate::mysql::scalar_udf::Evaluated;
 use crate::mysql::types::Type;
 use crate::mysql::value::Value;
+use crate::mysql::{columns, non_finite};
 
 /// The value of a literal, or `None` for any other expression.
 pub(super) fn literal_value(expr: &Expr) -> Result<Option<Value<'static>>> {

@@ -36,10 +36,10 @@ use types::type_of;
 
 use super::conversion::DISPLAYED_FLOAT;
 use super::functions::zone::Zone;
-use super::{json_extremes, non_finite};
 use super::logical_functions::Planned;
 use super::scalar_udf::Evaluated;
 use super::types::Type;
+use super::{json_extremes, non_finite};
 
 /// The time zone of timestamps in the catalog.
 const UTC: &str = "UTC";

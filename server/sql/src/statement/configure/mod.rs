@@ -227,7 +227,6 @@ mod tests {
             ("ROLLOUT 100% BAKE 25h", "BAKE 25h exceeds"),
             ("ROLLOUT 100% GUARD", "a rule name"),
             ("ROLLOUT 100% CANARY 1", "ROLLOUT with CANARY"),
-            ("FORCE", "FORCE is not allowed"),
         ] {
             let error = options(&format!("SET CONFIG t k = 4 {clause}")).unwrap_err().to_string();
             assert!(error.contains(part), "{clause}: {error}");

@@ -52,7 +52,8 @@ impl SlowLog {
             if read.is_ok() || self.reads_file == Some(true) {
                 self.reads_file = Some(true);
                 let columns = views.columns(conn, "SLOW_QUERY").await?;
-                let entries = self.queries.take_new(spec.rows_max()).map(|entry| with_defaults(entry, columns)).collect();
+                let entries =
+                    self.queries.take_new(spec.rows_max()).map(|entry| with_defaults(entry, columns)).collect();
                 let table = self.queries.table_with(entries, spec);
                 return Ok(read.map(|()| table));
             }

@@ -21,7 +21,11 @@ fn collated(value: Expr, collation: &str) -> Expr {
 }
 
 /// Replaces some of the first `count` columns of a plan, and drops the others.
-fn replaced(plan: Arc<LogicalPlan>, count: usize, replace: impl Fn(usize, Expr) -> Option<Expr>) -> Result<LogicalPlan> {
+fn replaced(
+    plan: Arc<LogicalPlan>,
+    count: usize,
+    replace: impl Fn(usize, Expr) -> Option<Expr>,
+) -> Result<LogicalPlan> {
     let column = |(at, column): (usize, Column)| match replace(at, Expr::Column(column.clone())) {
         Some(new) => new.alias_qualified(column.relation, column.name),
         None => Expr::Column(column),
@@ -63,7 +67,10 @@ pub(super) fn with_collated_inputs(plan: LogicalPlan) -> Result<LogicalPlan> {
             };
             if let [own, other] = [&join.left, &join.right].map(|side| side.schema().fields())
                 && own.iter().any(|field| field.name() == ROW_NUMBER)
-                && own.iter().zip(other).any(|(own, other)| own.metadata().get(COLLATION) != other.metadata().get(COLLATION))
+                && own
+                    .iter()
+                    .zip(other)
+                    .any(|(own, other)| own.metadata().get(COLLATION) != other.metadata().get(COLLATION))
             {
                 return plan_err!("EXCEPT ALL and INTERSECT ALL need the same COLLATE on both sides");
             }
@@ -102,7 +109,8 @@ fn with_one_spelling(input: Arc<LogicalPlan>, column: &Column) -> Result<Arc<Log
     first.params.partition_by = vec![under(&KEY, &collation, value)];
     let rows = LogicalPlanBuilder::from(input).window([Expr::from(first).alias("#spelling")])?.build()?;
     let spelling = Expr::Column(Column::from_name("#spelling"));
-    replaced(Arc::new(rows), count, |at, _| (at == position).then(|| collated(spelling.clone(), &collation))).map(Arc::new)
+    replaced(Arc::new(rows), count, |at, _| (at == position).then(|| collated(spelling.clone(), &collation)))
+        .map(Arc::new)
 }
 
 /// The position and the collation of each result column that [`without_keys`] must restore.
