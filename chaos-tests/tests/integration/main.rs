@@ -5,6 +5,7 @@
 
 mod agents;
 mod analysis;
+mod answers;
 mod backup;
 mod bad_input;
 mod bench;

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use futures::{StreamExt, TryStreamExt, stream};
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::findings::{HIGH_COUNTER, evaluate, rows, without_builtin_rules};
 use unum_chaos_tests::harness::cluster::{Cluster, until};
+use unum_chaos_tests::harness::query::term;
 use unum_client::{Client, DataType, Error, NodeDescription, NodeKey, Table};
 
 const NONE: [&str; 0] = [];
@@ -382,4 +384,35 @@ async fn rule_fails_while_a_custom_input_is_gone_and_the_statement_that_removed_
     assert_eq!(status(&client, "of_unpushed").await?, "no data|no node has pushed cluster_lock_waits");
     let alarm = async || rows(&client, "SELECT 1 FROM alarms WHERE alarm = 'rule_failing'").await.ok()?.pop();
     until("the alarm is raised", alarm).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn each_of_ten_thousand_nodes_has_its_finding_and_its_resolution() -> anyhow::Result<()> {
+    const NODES: usize = 10_000;
+    let cluster = Cluster::start(3).await?;
+    let client = without_builtin_rules(&cluster).await?;
+    let describe =
+        |id| NodeDescription { ttl_ms: 120_000, ..NodeDescription::new(NodeKey::parse("test", id).unwrap()) };
+    let ids = Vec::from_iter((0..NODES).map(|number| format!("{number:036}")));
+    let mut nodes = Vec::from_iter(ids.iter().map(|id| client.publisher(describe(id))));
+    let mut push = async |recovered: usize| {
+        let pushes =
+            nodes.iter_mut().enumerate().map(|(at, node)| node.push(counter(if at < recovered { 1 } else { 11 })));
+        stream::iter(pushes).buffer_unordered(200).try_for_each(async |_| Ok(())).await
+    };
+    let counts = "SELECT state, COUNT(DISTINCT node_id) FROM inspection.findings GROUP BY 1 ORDER BY 1";
+    push(0).await?;
+    let first_term = term(&client).await?;
+    client.query(&format!("CREATE RULE high SEVERITY WARNING {HIGH_COUNTER}")).await?;
+    for (recovered, expected) in [(0, "firing|10000"), (1, "firing|9999 resolved|1"), (NODES, "resolved|10000")] {
+        push(recovered).await?;
+        evaluate(&client).await?;
+        evaluate(&client).await?;
+        assert_eq!(rows(&client, counts).await?.join(" "), expected);
+        assert_eq!(status(&client, "high").await?, "ok|NULL");
+        assert_eq!(rows(&client, "SELECT DISTINCT status FROM nodes").await?, ["up"]);
+    }
+    assert_eq!(term(&client).await?, first_term);
+    Ok(())
 }

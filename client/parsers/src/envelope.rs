@@ -171,7 +171,9 @@ pub(super) fn check_list<'a>(
         |value: Json<'_>| value.is_array() && value.children().any(|one| one.is_object() || is_empty(rows));
     // A list of a usual name is the rows if the other keys only describe the response.
     let is_data = |(other, value): &Member<'_>| {
-        is_other_list(*value) || !(is_blank(*value) || (is_list_key(key) && is_envelope_key(*other)))
+        let is_empty_table = is_list_key(*other) && value.is_array() && !is_list_key(key);
+        let is_harmless = is_blank(*value) || (is_list_key(key) && is_envelope_key(*other));
+        is_other_list(*value) || is_empty_table || !is_harmless
     };
     if let Some((other, _)) = others(object, key).find(is_data).filter(|_| is_guess) {
         let other = quoted(other.text().trim_matches('"'));

@@ -54,7 +54,7 @@ pub(super) fn check_header(text: &str, format: Format, is_detected: bool, sheet:
     // A database's single JSON column has a name, and one value per line.
     if (is_guess || (is_detected && is_single))
         && let Some((line, spans_lines)) = json_below(text)
-        && (spans_lines || !is_single || !is_name)
+        && (spans_lines || !is_single || !is_name || (is_guess && header.contains(' ')))
     {
         return Err(at(
             line,

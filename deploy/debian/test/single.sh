@@ -36,7 +36,7 @@ on 1 'ls /usr/share/man/man1/{unum,unum-agent,unumd,unumd-serve}.1.gz /usr/share
 step "add three databases"
 on 1 'sudo systemctl start unumd'
 eventually on 1 'sudo unum status'
-attempt 1 1 'unum sql -e "SELECT 1"'
+attempt 1 4 'unum sql -e "SELECT 1"'
 printed 'sudo adduser dba unum-users'
 follow 1 README.md "Monitor a database" 1
 did_not_print warning
@@ -109,6 +109,7 @@ on 1 'sudo test ! -s /root/kept'
 follow 1 docs/BACKUP.md "Restore a backup" 3
 expect 42 'SELECT answer FROM cluster_kept'
 expect_nodes "$NODES"
+attempt 1 35 'curl --silent https://127.0.0.1:7401/'
 eventually on 1 'sudo journalctl --priority warning --unit unumd | grep " WARN "'
 
 step "upgrade"

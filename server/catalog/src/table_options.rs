@@ -41,7 +41,8 @@ impl State {
         self.table_options.iter().map(|(table, record)| (table, record.value()))
     }
 
-    pub(crate) fn is_reserved_against(&self, node: &NodeKey, table: &TableName) -> bool {
+    /// Whether a table is reserved for types other than that of `node`.
+    pub fn is_reserved_against(&self, node: &NodeKey, table: &TableName) -> bool {
         self.table_options(table).is_some_and(|options| !admits(&options.reserved_for, node))
     }
 
@@ -74,7 +75,7 @@ impl State {
                 self.omitted_columns(node, name)
                     .is_some_and(|omitted| omitted.names.iter().any(|own| own == column.as_str()))
             };
-            let was_of_others = |before: &Table| !before.is_unused(Some(column)) && !self.is_declared_key(name, column);
+            let was_of_others = |before: &Table| !before.is_unused(Some(column)) && !self.is_declared(name, column);
             !nodes.is_empty()
                 && (nodes.iter().all(omits) || before.is_some_and(was_of_others))
                 && table.is_unused(Some(column))

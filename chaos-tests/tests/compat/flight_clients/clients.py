@@ -70,6 +70,13 @@ def many_rows():
         assert cursor.fetch_arrow_table().num_rows == 100000
 
 
+def large_rows_first():
+    sql = """SELECT n, REPEAT('x', IF(n <= 400, 50000, 1)) AS s FROM (SELECT ROW_NUMBER() OVER () AS n FROM
+        (SELECT 1 FROM information_schema.columns a, information_schema.columns b LIMIT 8000) pairs) numbers ORDER BY s DESC"""
+    with connect() as connection:
+        assert sum(len(text) for _, text in ask(connection, sql)) == 400 * 50000 + 7600
+
+
 def data_frames():
     import pandas
 
@@ -246,7 +253,7 @@ if mode == "go-on":
 
 failed = False
 TYPES = (types, quotients_in_polars, quotients_in_duckdb, wide_decimals, local_times)
-for part in {"open": (*TYPES, parameters, many_rows, data_frames, polars, schemas, wrong, changes, wishes, cancel, strangers), "users": (users,)}[mode]:
+for part in {"open": (*TYPES, parameters, many_rows, large_rows_first, data_frames, polars, schemas, wrong, changes, wishes, cancel, strangers), "users": (users,)}[mode]:
     try:
         part()
         print(part.__name__, "ok")

@@ -49,6 +49,12 @@ fn statements_change_only_what_they_say() -> Result<()> {
 }
 
 #[test]
+#[ignore = "gate tier"]
+fn old_or_incomplete_rows_say_so() -> Result<()> {
+    run("freshness.sh", &["python3"], "")
+}
+
+#[test]
 fn rust_service_keeps_its_settings() -> Result<()> {
     run("services.sh", &[], &format!("POD='{}'", binary("unum-test-pod")?.display()))
 }

@@ -121,6 +121,6 @@ async fn reserved_table_rejects_other_services_and_regains_its_columns() -> Resu
 
     client.query("ALTER TABLE cluster_jobs UNRESERVE").await?;
     billing.push_now().await?;
-    assert!(billing.status().table_errors["jobs"].contains("would hide the node status"), "{:?}", billing.status());
+    assert!(billing.status().table_errors["jobs"].contains("is declared BIGINT UNSIGNED"), "{:?}", billing.status());
     Ok(())
 }

@@ -16,6 +16,8 @@ pub struct Service {
     pub uid: u32,
     /// Its main process, unless it is stopped.
     pub pid: Option<u32>,
+    /// Whether it has its own `/tmp` and `/var/tmp`.
+    pub has_private_tmp: bool,
     user: String,
     /// Names or IDs. The first is the primary group.
     groups: Vec<String>,
@@ -59,7 +61,7 @@ impl Service {
             None => [output("id", &["-G", &user])?, property("SupplementaryGroups")?],
         };
         let groups = groups.join(" ").split_whitespace().map(str::to_owned).collect();
-        Ok(Some(Self { uid, pid, user, groups }))
+        Ok(Some(Self { uid, pid, has_private_tmp: property("PrivateTmp")? != "no", user, groups }))
     }
 
     /// Whether the service is running with this file on its command line.

@@ -30,8 +30,8 @@ pub enum ProcessSelector {
     Pid(u32, String),
     /// The PID and name prefix of a child, such as a PostgreSQL backend.
     Child(u32, String),
-    /// A PID file, and the listening port to use if that file is unreadable.
-    PidFile(PathBuf, u16),
+    /// A PID file, and the ID of a thread and the listening port to use if that file is unreadable.
+    PidFile(PathBuf, Option<i32>, u16),
 }
 
 impl ProcessFacts {

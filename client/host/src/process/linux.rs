@@ -35,7 +35,9 @@ impl Reader {
             ProcessSelector::Child(pid, name) => {
                 named(Process::new(i32::try_from(pid).ok()?).ok()?.stat().ok()?.ppid, &name)?
             }
-            ProcessSelector::PidFile(path, port) => in_file(&path).or_else(|| self.listening(port))?,
+            ProcessSelector::PidFile(path, thread, port) => {
+                in_file(&path).or_else(|| mariadb_of(thread?)).or_else(|| self.listening(port))?
+            }
         };
         self.facts(pid)
     }
@@ -72,6 +74,12 @@ impl Reader {
 
 fn named(pid: i32, name: &str) -> Option<i32> {
     Process::new(pid).ok()?.stat().ok()?.comm.starts_with(name).then_some(pid)
+}
+
+/// The MariaDB server that has this thread. With socket activation, its port belongs to root and does not identify it.
+fn mariadb_of(thread: i32) -> Option<i32> {
+    let pid = Process::new(thread).ok()?.status().ok()?.tgid;
+    named(pid, "mariadbd").or_else(|| named(pid, "mysqld"))
 }
 
 fn in_file(path: &Path) -> Option<i32> {

@@ -64,7 +64,7 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         let name = |pid: u32| std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap().trim().to_owned();
-        let by_port = ProcessSelector::PidFile("/no/such/file".into(), port);
+        let by_port = ProcessSelector::PidFile("/no/such/file".into(), None, port);
         let found: Vec<_> =
             [ProcessSelector::Pid(own, name(own)), ProcessSelector::Child(child.id(), name(own)), by_port]
                 .into_iter()
@@ -94,7 +94,8 @@ mod tests {
             port = listener.local_addr().unwrap().port();
             let socket = std::os::fd::OwnedFd::from(listener);
             let mut server = std::process::Command::new("sleep").arg("60").stdin(socket).spawn().unwrap();
-            let mut threads = || inspector.answer(ProcessSelector::PidFile("/no/such/file".into(), port))?.threads;
+            let mut threads =
+                || inspector.answer(ProcessSelector::PidFile("/no/such/file".into(), None, port))?.threads;
             let running = threads();
             server.kill().unwrap();
             server.wait().unwrap();

@@ -12,6 +12,7 @@ pub(super) struct Layout<'a> {
     pub(super) titles: Vec<Word<'a>>,
     is_left: Vec<bool>,
     is_right: Vec<bool>,
+    is_empty: Vec<bool>,
 }
 
 /// The outcome of reading a row in both ways.
@@ -39,7 +40,8 @@ impl<'a> Layout<'a> {
         };
         let is_left = all(|title, cell| cell[0].start == title.start);
         let is_right = all(|title, cell| cell[cell.len() - 1].end == title.end);
-        Self { titles, is_left, is_right }
+        let is_empty = titles.iter().map(|title| rows.iter().all(|row| title.above(row).is_empty())).collect();
+        Self { titles, is_left, is_right, is_empty }
     }
 
     /// Whether a line has several cells, which are all aligned with these titles.
@@ -135,7 +137,7 @@ impl<'a> Layout<'a> {
             // A word pushes the next one by at most its own overhang. A left-aligned column is pushed only on contact.
             push = match titles.get(at + 1) {
                 _ if self.is_right[at] && word.end == title.end => 0,
-                Some(next) if self.is_left[at] && self.is_left[at + 1] => {
+                Some(next) if self.is_left[at] && (self.is_left[at + 1] || self.is_empty[at + 1]) => {
                     start_shift.max((word.end + 1).saturating_sub(next.start))
                 }
                 _ => start_shift.max(end_shift),

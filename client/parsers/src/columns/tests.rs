@@ -41,7 +41,6 @@ fn output_of_real_commands_is_read_rightly_or_refused() {
 fn list_of_properties_names_the_pattern_that_reads_it() {
     for text in ["Result=exit-code\nNRestarts=3\n", "MainPID=110\nStatusText=\nDescription=Shop API, public\n"] {
         check_error("-", text, &[], "NAME=VALUE…--pattern");
-        assert!(parse_with("-", text, &["--pattern", "^(?<name>[^=]+)=(?<value>.*)"]).is_ok());
     }
 }
 

@@ -176,7 +176,7 @@ pub(crate) async fn status(connection: Connection) -> Result<ExitCode, Error> {
     let expected: BTreeSet<_> = clusters.iter().chain(&connection.cluster_id).map(ToString::to_string).collect();
     match answered {
         0 if is_denied => {
-            let why = "access denied; pass valid credentials for this cluster with --certs DIR or --profile NAME";
+            let why = "access denied; if the cluster has authentication, pass its credentials with --certs DIR or --profile NAME";
             // A failed write to stderr cannot be reported.
             let _ = writeln!(std::io::stderr(), "error: {why}");
             Ok(ExitCode::from(NO_STATUS))

@@ -30,7 +30,9 @@ pub(crate) fn is_running() -> Option<bool> {
 /// Adds the likely cause to the error of a command that has joined the service, if it names a file that the service hides.
 pub(crate) fn explained(error: Error) -> Error {
     let mut paths = std::env::args_os().filter_map(|argument| temporary_path(&argument.to_string_lossy()));
-    match (error, paths.find(|path| is_running() == Some(true) && !Path::new(path).exists())) {
+    // A PostgreSQL URL names the socket's directory, and the sandbox has a /tmp and a /var/tmp of its own.
+    let is_hidden = |path: &Path| !path.exists() || ["/tmp", "/var/tmp"].map(Path::new).contains(&path);
+    match (error, paths.find(|path| is_running() == Some(true) && is_hidden(Path::new(path)))) {
         (Error::Refused(why), Some(path)) => Error::Refused(format!(
             "{why}. The sandbox of {} has its own /tmp and /var/tmp, so it cannot see {path}; use another directory, \
              such as /run or /etc",
@@ -100,6 +102,14 @@ fn enter(service: &Service, state_dir: &Path, inherit: Inherit) -> io::Result<()
             "{} is stopped, so the checks lack its sandbox and credentials; once it runs, use `sudo unum agent --check`",
             Service::UNIT
         ));
+        let path = std::env::args_os().find_map(|argument| temporary_path(&argument.to_string_lossy()));
+        if let Some(path) = path.filter(|_| service.has_private_tmp) {
+            output::warn(&format!(
+                "the sandbox of {} has its own /tmp and /var/tmp, so the agent will not see {path}; use another \
+                 directory, such as /run or /etc",
+                Service::UNIT
+            ));
+        }
     }
     Err(command.exec())
 }

@@ -32,10 +32,10 @@ impl Transition<'_> {
         let Some(position) = table.schema.position(column.as_str()) else {
             return if if_exists { Ok(false) } else { Err(no_column(name, column)) };
         };
-        // Without its key, every count of a row would look new when the program pushes it again.
-        if self.state.apply_rules().guards_declarations() && self.state.is_declared_key(name, column) {
+        // The program would push it again, and the counts of the time between would be lost or counted twice.
+        if self.state.apply_rules().guards_declarations() && self.state.is_declared(name, column) {
             return Err(format!(
-                "{column} is in the key that a program has declared for cluster_{name}; deploy the program without it \
+                "{column} is a key or counter that a program has declared for cluster_{name}; deploy the program without it \
                  first, or use DROP TABLE cluster_{name}"
             ));
         }

@@ -30,9 +30,11 @@ impl State {
         self.producers.get(&(node.clone(), table.clone())).map(|record| record.value())
     }
 
-    pub(crate) fn is_declared_key(&self, table: &TableName, column: &ColumnName) -> bool {
-        let declared = self.table_options(table).and_then(|options| options.declared.as_ref());
-        declared.is_some_and(|keys| keys.key.iter().any(|own| own == column.as_str()))
+    /// Whether a node with rows in a table has declared this column as a key or counter.
+    pub(crate) fn is_declared(&self, table: &TableName, column: &ColumnName) -> bool {
+        let nodes = self.tables.get(table).into_iter().flat_map(|table| table.snapshots.keys());
+        let mut declarations = nodes.flat_map(|node| self.declarations_of(node)).filter(|own| own.table == *table);
+        declarations.any(|own| own.key.contains(column) || own.counters.contains(column))
     }
 
     /// The tables of a push, or none if it cannot concern a producer.
@@ -116,12 +118,13 @@ impl Transition<'_> {
         let earlier = self.state.table_options(name).and_then(|options| options.declared.as_ref());
         let is_guarded = self.state.apply_rules().guards_declarations();
         if let Some((earlier, table)) = earlier.zip(self.state.tables.get(name)).filter(|_| is_guarded) {
-            // An unknown column may come with a later row. It may also be misspelled, so it displaces nothing.
+            // An unknown column may come with a later row. It may also be misspelled, so it displaces nothing. Nor
+            // does a declaration without counters.
             let exists = |column: &String| table.schema.position(column).is_some();
             if !keys.key.iter().all(exists) && earlier.key.iter().all(exists) {
                 keys.key.clone_from(&earlier.key);
             }
-            if !keys.counters.iter().all(exists) {
+            if keys.counters.is_empty() || !keys.counters.iter().all(exists) {
                 let kept = earlier.counters.iter().filter(|column| exists(column) && !keys.counters.contains(column));
                 keys.counters.extend(kept.cloned().collect::<Vec<_>>());
             }

@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn unsupported_sql_modes_are_rejected() {
-        assert_eq!(kept("strict_all_tables, STRICT_ALL_TABLES,0").unwrap(), "STRICT_ALL_TABLES");
+        assert_eq!(kept("strict_all_tables, STRICT_ALL_TABLES,0").unwrap(), "STRICT_ALL_TABLES,PIPES_AS_CONCAT");
         assert!(kept("TRADITIONAL").unwrap().starts_with("STRICT_TRANS_TABLES,"));
         for other in ["NOPE", "HIGH_NOT_PRECEDENCE", "TRADITIONAL,ORACLE"] {
             assert!(kept(other).is_err(), "{other}");

@@ -31,7 +31,10 @@ pub(super) fn enforce(state: &State, push: &mut Push) {
 }
 
 fn convert(state: &State, node: &NodeDescription, pushed: &mut TableSnapshot) -> Result<(), String> {
-    let Some(table) = state.tables.get(&pushed.schema.name) else { return Ok(()) };
+    // A reservation rejects the table anyway, and is the better explanation.
+    let table =
+        state.tables.get(&pushed.schema.name).filter(|_| !state.is_reserved_against(&node.key, &pushed.schema.name));
+    let Some(table) = table else { return Ok(()) };
     for position in 0..pushed.schema.columns.len() {
         let column = &pushed.schema.columns[position];
         // Nearly all pushes have the table's columns and types.

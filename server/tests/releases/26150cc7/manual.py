@@ -314,7 +314,7 @@ def publish_tables():
     sql = "SELECT * FROM cluster_orders WHERE address->>'$.city' = ? AND JSON_CONTAINS(tags, ?)"
     expect(client.query(sql, ["Oslo", ["gift"]]).decode(Order), [order])
     sql = "SELECT price, took, color, sizes FROM cluster_orders WHERE level = ? AND color MEMBER OF (?)"
-    expect(select(sql, Level.HIGH.name, ["red", "blue"]), [("19.99", 1.5, "red", "[1,2]")])
+    expect(select(sql, Level.HIGH.name, ["red", "blue"]), [(19.99, 1.5, "red", "[1,2]")])
     raised(ProgrammingError, client.query, "SELECT 1 IN (?)", [[1, 2]])
     expect(select("SELECT name, depth FROM cluster_queues"), [("mail", 3)])
     expect(select(f"SELECT {', '.join(declared)} FROM cluster_declared"), [tuple(one[2] for one in declared.values())])
@@ -387,8 +387,8 @@ def apply_settings():
         expect(status.settings_origin, SettingsOrigin.CLUSTER)
         expect((status.setting_errors, status.settings_file_error), ({}, None))
 
-        result = client.query("SET CONFIG web size = 11 WAIT")
-        assert "change_failed" in [diagnostic.code for diagnostic in result.diagnostics], result
+        error = raised(OperationalError, client.query, "SET CONFIG web size = 11 WAIT")
+        expect(error.diagnostic.code, "change_failed")
         expect((settings["size"].get(), list(node.status().setting_errors)), (5, ["size"]))
 
     # During an outage, a node starts with the values of the file, or else with the defaults.

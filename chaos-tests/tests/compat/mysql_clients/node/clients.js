@@ -55,6 +55,14 @@ const clients = {
   },
 };
 
+// mysql2 closes a prepared statement only when its cache of 16,000 is full.
+async function preparesMany() {
+  const connection = await require('mysql2/promise').createConnection({ ...at, ssl: tls });
+  for (let number = 0; number < 16_100; number += 1) await connection.prepare(`SET @n = ${number}`);
+  assert.strictEqual((await connection.execute('SELECT 1 AS one'))[0][0].one, 1);
+  await connection.end();
+}
+
 // As an application does that has a list of servers: whoever breaks off is asked no more.
 async function goOn() {
   const ask = async ({ query }) => Object.values((await query("SELECT @@hostname FROM nodes WHERE id = 'unum_1'"))[0])[0];
@@ -92,6 +100,7 @@ async function goOn() {
         assert(refused?.errno === 1045, `a wrong password: ${refused}`);
       }
       await asks(await open({}));
+      if (name === 'mysql2' && !password) await preparesMany();
       const version = JSON.parse(fs.readFileSync(`${process.env.NODE_PATH}/${name}/package.json`)).version;
       console.log(`${name} ${version}: ok`);
     } catch (error) {

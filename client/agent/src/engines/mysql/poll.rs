@@ -183,8 +183,8 @@ impl Collectors {
             return ProcessFacts::default();
         }
         let Session { conn, server, .. } = session;
-        let found_by =
-            self.is_local(session).then(|| ProcessSelector::PidFile(server.pid_file.clone(), conn.opts().tcp_port()));
+        let selector = || ProcessSelector::PidFile(server.pid_file.clone(), server.thread, conn.opts().tcp_port());
+        let found_by = self.is_local(session).then(selector);
         ProcessFacts {
             started_at_us: server.started_at_us.or(self.tidb.started_at_us()),
             found_by,

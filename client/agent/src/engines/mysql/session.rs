@@ -47,6 +47,8 @@ pub(super) struct Server {
     pub(super) has_performance_schema: bool,
     pub(super) started_at_us: Option<i64>,
     pub(super) pid_file: PathBuf,
+    /// The system's ID of the thread that serves this connection. Only MariaDB reports it.
+    pub(super) thread: Option<i32>,
     /// The current account as a quoted `user@host`.
     pub(super) user: String,
     /// Whether the account can see other users' sessions.
@@ -120,6 +122,8 @@ impl Session {
             matches!(grant, Value::Text(grant) if grant.contains(" ON *.* ") && (grant.contains("PROCESS") || grant.contains("ALL PRIVILEGES")))
         });
         let pid_file = variables.get("pid_file").map(PathBuf::from).unwrap_or_default();
+        let sql = "SELECT TID FROM information_schema.PROCESSLIST WHERE ID = CONNECTION_ID()";
+        let thread = if flavor == Flavor::Mariadb { one(&mut conn, sql).await.ok().flatten() } else { None };
         let server = Server {
             flavor,
             version,
@@ -129,6 +133,7 @@ impl Session {
             has_performance_schema,
             started_at_us,
             pid_file,
+            thread: thread.and_then(|id| id.parse().ok()),
             user,
             sees_all,
             refusals: Refusals::default(),
