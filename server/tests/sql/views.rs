@@ -1,11 +1,14 @@
 //! Views with grants, cached plans, changing tables and limits. `chaos-tests` compares their semantics with MySQL's.
 
+use std::sync::Arc;
+
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
+use unum_catalog::State;
 use unum_catalog::rbac::ActiveRoles;
 use unum_client::{DataType, Table};
-use unum_proto::model::Value;
+use unum_proto::model::{FeatureLevel, Value};
 
 use crate::fixture::{Fixture, LIMITS};
 
@@ -33,6 +36,18 @@ fn push(fixture: &mut Fixture, table: &str, columns: &[&str]) {
     let schema: Vec<_> = columns.iter().map(|name| (*name, DataType::Int64, "")).collect();
     let row = (1..=columns.len() as i64).map(Value::Int64);
     fixture.push("app", "a", Table::new(table, &schema).unwrap().row(row).snapshot());
+}
+
+#[tokio::test]
+async fn a_view_from_before_level_6_keeps_its_meaning() {
+    let mut state = State::default();
+    state.raise_level_offline(FeatureLevel::V5, 0);
+    let mut fixture = Fixture::of(state, LIMITS);
+    let select = "SELECT COUNT(*) FROM (SELECT ANY_VALUE(n) FROM (SELECT 1 AS n UNION ALL SELECT 2) t) q";
+    check(&mut fixture, &[(&format!("CREATE VIEW earlier AS {select}"), "")]).await;
+    Arc::make_mut(&mut fixture.state).raise_level_offline(FeatureLevel::V6, 0);
+    let create = format!("CREATE VIEW later AS {select}");
+    check(&mut fixture, &[(&create, ""), ("SELECT * FROM earlier", "1"), ("SELECT * FROM later", "2")]).await;
 }
 
 #[tokio::test]

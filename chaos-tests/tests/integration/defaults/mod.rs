@@ -55,6 +55,12 @@ fn old_or_incomplete_rows_say_so() -> Result<()> {
 }
 
 #[test]
+#[ignore = "area tier"]
+fn defaults_fit_other_software() -> Result<()> {
+    run("other_software.sh", &["python3"], r#"PYTHONPATH="$ROOT/client/python/src""#)
+}
+
+#[test]
 fn rust_service_keeps_its_settings() -> Result<()> {
     run("services.sh", &[], &format!("POD='{}'", binary("unum-test-pod")?.display()))
 }
