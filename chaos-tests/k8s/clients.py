@@ -16,12 +16,13 @@ client = Client("unum:7401", certs="root")
 
 
 def python(number: int) -> None:
-    client.push("app/python", "appends", [{"n": number}], append=True)
+    client.push("app/python", "appends", [{"n": number}], append=True, keep="quota")
     client.query(READ)
 
 
 def rust(number: int) -> None:
-    push = ["unum", "push", "--node-type=app", "--id=rust", "--table=appends", "--append", "--format=csv", "--file=-"]
+    push = ["unum", "push", "--node-type=app", "--id=rust", "--table=appends", "--append", "--keep=quota"]
+    push += ["--format=csv", "--file=-"]
     subprocess.run(push, input=f"n\n{number}\n", text=True, stdout=subprocess.DEVNULL, check=True)
     # This connection outlasts the five seconds for which a stopping pod keeps serving.
     subprocess.run(["unum", "sql", *["-e", READ] * 35], stdout=subprocess.DEVNULL, check=True)

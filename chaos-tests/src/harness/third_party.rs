@@ -17,7 +17,7 @@ pub const JAVA_QUICK_START: &str = "-XX:TieredStopAtLevel=1";
 
 /// Starts one replica and waits until it appears in `nodes`.
 pub async fn cluster_with_a_node() -> anyhow::Result<Cluster> {
-    let cluster = Cluster::start(1).await?;
+    let cluster = Cluster::start_for_all_users().await?;
     wait_for_node(&cluster).await?;
     Ok(cluster)
 }

@@ -27,7 +27,7 @@ struct Host {
 
 impl Host {
     async fn start() -> Result<Self> {
-        Ok(Self { cluster: Cluster::start(1).await?, state: tempfile::tempdir()? })
+        Ok(Self { cluster: Cluster::start_for_all_users().await?, state: tempfile::tempdir()? })
     }
 
     fn run(&self, arguments: &str, password: &str) -> Result<Finished> {

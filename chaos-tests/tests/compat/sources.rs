@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use unum_chaos_tests::findings;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run, until};
 use unum_chaos_tests::harness::databases;
 use unum_chaos_tests::harness::databases::{Database, Kind};
@@ -276,7 +277,10 @@ async fn set_config_is_verified_against_the_database() -> anyhow::Result<()> {
         "SELECT COUNT(*) > 100 AS n FROM cluster_config WHERE node_id IN ('maria', 'pg', 'redis') GROUP BY node_id";
     site.until_rows("the databases' settings are published", known, &["1", "1", "1"]).await?;
 
-    let set = async |statement: &str| site.rows(&format!("{statement} WAIT 20s")).await;
+    let set = async |statement: &str| {
+        let result = findings::rows(&site.client, &format!("{statement} WAIT 20s")).await;
+        result.unwrap_or_else(|error| vec![error.to_string()])
+    };
     let done = |rows: &[String], part: &str| {
         assert!(rows.len() == 1 && rows[0].contains(part), "{part:?} is not in {rows:?}");
     };

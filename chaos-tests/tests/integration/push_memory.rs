@@ -101,7 +101,7 @@ async fn concurrent_sparse_pushes_stay_within_the_memory_limit() -> anyhow::Resu
 #[ignore = "area tier"]
 async fn small_bodies_with_a_wide_schema_stay_within_the_memory_limit() -> anyhow::Result<()> {
     let schema: Vec<String> = (0..COLUMNS).map(|column| format!("c{column}+BIGINT")).collect();
-    let parameters = format!("format=csv&append&schema={}", schema.join(","));
+    let parameters = format!("format=csv&append&keep=quota&schema={}", schema.join(","));
     check_concurrent_pushes(&parameters, &format!("c0\n{}", "1\n".repeat(15_000)), [15_000, 15_000, 0]).await
 }
 

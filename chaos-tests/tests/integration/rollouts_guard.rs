@@ -9,7 +9,7 @@ use unum_chaos_tests::harness::cluster::Cluster;
 use unum_chaos_tests::harness::query::{self, first};
 use unum_chaos_tests::harness::rollouts::{sample_quickly, until_rows, until_sampled, until_state};
 use unum_client::config::{ConfigEntry, ConfigOutcome, ConfigType, ReportDetails, config_table};
-use unum_client::{Client, NodeDescription, NodeKey, Value};
+use unum_client::{Client, DataType, NodeDescription, NodeKey, Table, TableSnapshot, Value};
 
 use crate::analysis::table;
 use crate::rollouts::{reaches, start};
@@ -47,6 +47,12 @@ fn server(id: &'static str) -> Shared {
         errors_per_s: 0.0,
         evicted_keys: 0.0,
     })
+}
+
+fn node_info(node: &NodeKey, started_at_us: i64) -> anyhow::Result<TableSnapshot> {
+    let columns = [("node_type", DataType::Text, ""), ("id", DataType::Text, ""), ("started_at", DataType::Timestamp, "")];
+    let row = [node.node_type.as_str().into(), node.id.as_str().into(), Value::Timestamp(started_at_us)];
+    Ok(Table::new("node_info", &columns)?.row(row).snapshot())
 }
 
 fn now_us() -> i64 {
@@ -94,7 +100,7 @@ async fn publish(client: &Client, shared: &Shared) -> anyhow::Result<()> {
         let tables = vec![
             config_table([ConfigEntry::new("mode", &server.mode, ConfigType::Text)])?,
             table("replication", vec![vec![("role", role.into())]])?,
-            table("node_info", vec![vec![("started_at", Value::Timestamp(server.started_at_us))]])?,
+            node_info(&publisher.node().key, server.started_at_us)?,
             table("status", status)?,
             table("sources", vec![source])?,
         ];

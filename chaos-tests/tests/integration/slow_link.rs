@@ -148,7 +148,7 @@ async fn slow_follower_does_not_hold_back_the_leaders_log() -> anyhow::Result<()
         turns.tick().await;
         pushing.push_whole(counter_with(value, NODE_BYTES)).await?;
         if value > 100 && value % 10 == 0 {
-            let sql = "SELECT log_bytes FROM cluster_raft_status WHERE node_id = '1'";
+            let sql = "SELECT log_bytes FROM cluster_raft_status WHERE replica = 1";
             largest = largest.max(first(&client, sql, "log_bytes").await?);
         }
     }

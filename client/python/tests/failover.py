@@ -36,7 +36,7 @@ def write(node):
     client, value = Client(endpoints[node - 1 :] + endpoints[: node - 1], consistency="stale"), 0
     while not stop.is_set():
         value, begin_us = value + 1, now_us()
-        ack = client.push(f"writer/n{node}", "r", [{"node": node, "value": value}], append=True)
+        ack = client.push(f"writer/n{node}", "r", [{"node": node, "value": value}], append=True, keep="quota")
         record(node, begin_us, ack.revision, write={"node": node, "value": value, "epoch": 1})
         assert client.query("SELECT COUNT(*) AS n FROM cluster_r WHERE node = ?", [node]).rows == [{"n": value}]
 

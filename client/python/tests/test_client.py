@@ -70,7 +70,7 @@ def test_new_client_appends_to_and_empties_a_table(client, endpoint, certs):
     assert client.query("SELECT labels ->> '$.zone' AS z FROM nodes WHERE id = 'b'").rows == [{"z": "a&b"}]
     Client(endpoint, certs=certs).push("app/b", "log_lines", [{"n": 10}], append=True, keep="3 rows")
     assert [row["n"] for row in client.query("SELECT n FROM cluster_log_lines ORDER BY n")] == [8, 9, 10]
-    client.push("app/b", "log_lines", [])
+    client.push("app/b", "log_lines", [], replace=True)
     assert client.query("SELECT n FROM cluster_log_lines").rows == []
 
 

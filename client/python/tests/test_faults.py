@@ -50,10 +50,10 @@ def test_append_with_a_lost_response_is_never_repeated(client, proxy, others):
 
     proxy.faults.append(lose)
     if others < 8:
-        assert Client(proxy.endpoint).push(node, table, [{"n": 1}], append=True).duplicate
+        assert Client(proxy.endpoint).push(node, table, [{"n": 1}], append=True, keep="1d").duplicate
     else:
         with pytest.raises(errors.OutcomeUnknownError):
-            Client(proxy.endpoint).push(node, table, [{"n": 1}], append=True)
+            Client(proxy.endpoint).push(node, table, [{"n": 1}], append=True, keep="1d")
     assert client.query(f"SELECT n FROM cluster_{table}").rows == [{"n": 1}]
 
 

@@ -25,6 +25,14 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Starts one replica that also admits the processes of other local users, such as a database's.
+    pub async fn start_for_all_users() -> anyhow::Result<Self> {
+        let env = vec![("UNUMD_ALL_LOCAL_USERS".to_owned(), "true".to_owned())];
+        let mut cluster = Self::prepare_with(Setup { env, ..Setup::plain(1, "") })?;
+        cluster.start_all().await?;
+        Ok(cluster)
+    }
+
     /// Starts `size` replicas with authentication and waits until each answers. Also returns the CA.
     pub async fn start_secured(size: u64) -> anyhow::Result<(Self, Authority)> {
         let mut cluster = Self::prepare_with(Setup { certificates: true, ..Setup::plain(size, "") })?;

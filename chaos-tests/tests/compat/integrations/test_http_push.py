@@ -41,7 +41,7 @@ def test_formats_are_read_as_by_the_command(push, sql, unum, tmp_path, name):
     push(table, body, **options).raise_for_status()
     flags = [f"--{flag.replace('_', '-')}={value}".removesuffix("=") for flag, value in options.items()]
     # The same node, which shows that the HTTP push left the lease free.
-    command = unum("push", "--node-type=app", "--id", table, "--table", table, "--file=-", "--append", *flags)
+    command = unum("push", "--node-type=app", "--id", table, "--table", table, "--file=-", "--append", "--keep=1d", *flags)
     subprocess.run(
         [*command, "--state-dir", tmp_path], input=body.encode() if isinstance(body, str) else body, check=True
     )
@@ -62,7 +62,8 @@ def test_response_matches_openapi_and_has_the_parser_notes(push, http):
 
 def test_concurrent_retries_of_a_multipart_append_apply_once(push, sql):
     with ThreadPoolExecutor() as pool:
-        retries = [pool.submit(push, "big", numbers(12_000), {"Idempotency-Key": "k"}, append=True) for _ in range(3)]
+        key = {"Idempotency-Key": "k"}
+        retries = [pool.submit(push, "big", numbers(12_000), key, append=True, keep="1d") for _ in range(3)]
     results = [retry.result().json() for retry in retries]
     assert sorted(result["duplicate"] for result in results) == [False, True, True]
     assert sql("SELECT COUNT(*), MAX(revision) FROM cluster_big") == [(12_000, results[0]["revision"])]

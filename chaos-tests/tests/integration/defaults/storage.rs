@@ -62,7 +62,7 @@ async fn desired_values_have_a_quota_and_no_copy_for_each_node() -> Result<()> {
     for id in 1..=NODES {
         nodes.push(start("web", id, SHARED_KEYS)?);
     }
-    let applied = "SELECT COUNT(*) FROM config_change_nodes WHERE state = 'applied'";
+    let applied = "SELECT CAST(COUNT(*) AS CHAR) FROM config_change_nodes WHERE state = 'applied'";
     reaches(&client, applied, &[&((NODES + 1) * SHARED_KEYS).to_string()]).await?;
     // Each node publishes the values that it runs with, which is one copy.
     let per_node = (first::<u64>(&client, BYTES, "bytes").await? - before) as usize / NODES;
@@ -71,7 +71,7 @@ async fn desired_values_have_a_quota_and_no_copy_for_each_node() -> Result<()> {
     let idle = start("idle", 0, KEYS)?;
     idle.push_now().await?;
     drop(idle);
-    client.query("DROP NODE idle/n0").await?;
+    client.query("DROP NODE 'idle/n0'").await?;
     let mut refused = Ok(());
     for key in 0..KEYS {
         refused = set("idle", key).await.map(drop);

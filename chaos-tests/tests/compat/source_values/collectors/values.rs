@@ -78,7 +78,7 @@ pub(super) async fn of_each_type(monitor: &Monitor, kind: Kind, database: &Datab
         _ => (
             "TIMESTAMP '2026-03-01 12:00:00.25' AS at, JSON_ARRAY('a b', NULL) AS list, 18446744073709551615 AS most, \
              TIME '-100:00:00' AS span",
-            "TIMESTAMP '1000-01-01 00:00:00'",
+            "TIMESTAMP '0000-01-01 00:00:00'",
         ),
     };
     let query =
