@@ -127,7 +127,7 @@ async fn config_changes_converge_through_agent_downtime_and_failover() -> anyhow
 
     // One of the two agents is down.
     tikv_2.kill()?;
-    let first = client.query("SET CONFIG tikv log.level = 'info' WAIT 3s").await?;
+    let first = client.query("SET CONFIG tikv log.level = 'info'").await?;
     let level = change_of(&first)?;
     until_states(&client, level, &["tikv_1 applied", "tikv_2 pending"]).await?;
     assert_eq!(agents.text("tikv_1")?, TOML.replace("\"warn\" # quiet", "\"info\" # quiet"));
@@ -166,7 +166,7 @@ async fn config_changes_converge_through_agent_downtime_and_failover() -> anyhow
         assert_eq!(
             texts(&client, changes).await?,
             [
-                "done dba SET CONFIG tikv log.level = 'info' WAIT 3s",
+                "done dba SET CONFIG tikv log.level = 'info'",
                 "failed dba UPDATE cluster_config SET value = 8 WHERE node_type = 'pd' AND `key` = 'schedule.limit'"
             ]
         );
@@ -277,7 +277,11 @@ async fn invalid_changes_are_rejected_with_a_remedy_and_no_effect() -> anyhow::R
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn secret_setting_is_applied_and_hidden_from_system_tables() -> anyhow::Result<()> {
-    let cluster = Cluster::start_with(1, "[sql]\nslow_query_threshold_ms = 0\n[publish]\ninterval_ms = 200\n").await?;
+    let cluster = Cluster::start_with(
+        1,
+        "[sql]\nslow_query_threshold_ms = 0\nredact_statements = 0\n[publish]\ninterval_ms = 200\n",
+    )
+    .await?;
     let client = cluster.client(1)?.with_timeout(WAIT_TIMEOUT);
     let agents = Agents::new(&cluster)?;
     let _tikv_1 = agents.tikv("tikv_1")?;
@@ -338,7 +342,7 @@ async fn set_config_applies_to_replicas_and_persists() -> anyhow::Result<()> {
         let error = client.query(many).await.expect_err("the result exceeds 100 rows");
         assert!(error.to_string().contains("more than 100 rows"), "{error}");
         // The polling queries themselves are now logged as slow.
-        let slow = "SELECT count(*) AS n FROM slow_query WHERE query LIKE '%FROM slow_query%'";
+        let slow = "SELECT count(*) AS n FROM slow_query WHERE query LIKE '%from slow_query%'";
         until("every query is slow now", async || {
             let result = client.query(slow).await.ok()?;
             (column::<i64>(&result, "n").ok()?[0] > 0).then_some(())
@@ -457,10 +461,8 @@ async fn secrets_appear_in_no_table_log_or_metric() -> anyhow::Result<()> {
         "SET CONFIG pd pin = 'canary-log' WAIT 20s",
         "UPDATE cluster_config SET value = 'x password=canary-bound' WHERE node_type = 'tikv' AND `key` = 'db.level' WAIT 20s",
     ] {
-        let result = client.query(statement).await?;
-        let row = result.rows().next().expect("a row");
-        let error: Option<String> = row.get("error")?;
-        let error = error.unwrap_or_default();
+        let error = client.query(statement).await.expect_err(statement).to_string();
+        assert!(!error.contains("canary"), "{statement}: {error}");
         assert!(error.contains("--on-config exited with status 1") && error.contains("******"), "{statement}: {error}");
     }
     let shown =

@@ -220,7 +220,7 @@ async fn recovery_and_backups_with_history_keep_the_samples() -> anyhow::Result<
     let mut model = Model::new(&cluster).await?;
     model.sample(3).await?;
     let [with, without] = ["with", "without"].map(|name| cluster.dir().join(name).display().to_string());
-    for args in [&[with.as_str(), "--history"][..], &[&without]] {
+    for args in [&[with.as_str()][..], &[&without, "--no-history"]] {
         let saved =
             run(&binary("unum")?, &[&["backup", "save", "--endpoints", &cluster.member(1).addr], args].concat(), "")?;
         assert_eq!(saved.code, Some(0), "{saved:?}");

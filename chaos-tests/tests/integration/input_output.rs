@@ -40,12 +40,12 @@ async fn invalid_cell_is_reported_with_its_node_until_the_value_is_replaced() ->
     assert_eq!(push(&cluster, "a", "lat", "ms,n\n9,1\n100,2\n")?, "");
     let log = push(&cluster, "b", "lat", "ms\nN/A\n")?;
     assert!(log.contains("cluster_lat.ms is TEXT instead of BIGINT") && log.contains("node t/b pushed"), "{log}");
-    for affected in [
-        MAX,
-        "SELECT n FROM cluster_lat WHERE ms > '5'",
-        "SELECT ms FROM cluster_lat WHERE node_id = 'a'",
-        "SELECT (SELECT MAX(ms) FROM cluster_lat) AS ms",
-    ] {
+    let refusal = |text: &str| unum(&cluster, &["sql", "-e", text], "").map(|done| (done.code, done.stderr));
+    for ordered in [MAX, "SELECT (SELECT MAX(ms) FROM cluster_lat) AS ms"] {
+        let (code, error) = refusal(ordered)?;
+        assert!(code == Some(1) && error.contains("node t/b pushed"), "{ordered}: {error}");
+    }
+    for affected in ["SELECT n FROM cluster_lat WHERE ms = '5'", "SELECT ms FROM cluster_lat WHERE node_id = 'a'"] {
         let (_, warning) = query(affected)?;
         assert!(warning.contains("TEXT instead of BIGINT because node t/b pushed"), "{affected}: {warning}");
     }
@@ -59,7 +59,7 @@ async fn invalid_cell_is_reported_with_its_node_until_the_value_is_replaced() ->
 
     push(&cluster, "b", "first", "ms\nN/A\n")?;
     assert!(push(&cluster, "a", "first", "ms\n9\n100\n")?.contains("another node pushed strings"));
-    assert!(query("SELECT MAX(ms) AS ms FROM cluster_first")?.1.contains("node t/b pushed"));
+    assert!(refusal("SELECT MAX(ms) AS ms FROM cluster_first")?.1.contains("node t/b pushed"));
     push(&cluster, "b", "first", "ms\n5\n")?;
     assert_eq!(query("SELECT MAX(ms) AS ms FROM cluster_first")?, correct);
     Ok(())

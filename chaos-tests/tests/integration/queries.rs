@@ -79,7 +79,7 @@ async fn query_statistics_are_visible_from_every_replica() -> anyhow::Result<()>
                    WHERE node_id = 'unum_1' AND digest_text = 'select id from nodes where sequence > ? and id <> ?'";
     until("three executions under one digest", async || number(&at_2, summary).await.filter(|n| *n == 3)).await?;
     let failed = "SELECT count(*) AS n FROM information_schema.cluster_slow_query WHERE instance = 'unum_1' \
-                  AND user = 'dba' AND NOT succ AND query LIKE 'SELECT nonsense%'";
+                  AND user = 'dba' AND NOT succ AND query LIKE 'select nonsense%'";
     until("the failed statement is in the slow query log", async || number(&at_2, failed).await.filter(|n| *n == 1))
         .await?;
     // Without the `cluster_` prefix, a table has only the local replica's rows.

@@ -50,7 +50,8 @@ fn server(id: &'static str) -> Shared {
 }
 
 fn node_info(node: &NodeKey, started_at_us: i64) -> anyhow::Result<TableSnapshot> {
-    let columns = [("node_type", DataType::Text, ""), ("id", DataType::Text, ""), ("started_at", DataType::Timestamp, "")];
+    let columns =
+        [("node_type", DataType::Text, ""), ("id", DataType::Text, ""), ("started_at", DataType::Timestamp, "")];
     let row = [node.node_type.as_str().into(), node.id.as_str().into(), Value::Timestamp(started_at_us)];
     Ok(Table::new("node_info", &columns)?.row(row).snapshot())
 }

@@ -159,7 +159,8 @@ async fn a_rule_is_skipped_only_while_its_inputs_are_unchanged() -> anyhow::Resu
 async fn rules_are_evaluated_at_the_sample_time_and_within_resource_limits() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = without_builtin_rules(&cluster).await?;
-    let many = (0..1_001i64).fold(Table::new("many", &[("n", DataType::Int64, "")])?, |table, n| table.row([n.into()]));
+    let many =
+        (0..25_001i64).fold(Table::new("many", &[("n", DataType::Int64, "")])?, |table, n| table.row([n.into()]));
     publisher(&client, "a").push(vec![many.snapshot()]).await?;
     let cluster_wide = "SELECT NULL AS node_type, NULL AS node_id, NULL AS reference";
     for (name, rest) in [
@@ -191,7 +192,7 @@ async fn rules_are_evaluated_at_the_sample_time_and_within_resource_limits() -> 
     evaluate(&client).await?;
     let summary = "SELECT rule, COUNT(*), MAX(CASE rule WHEN 'now' THEN CAST(value AS DATETIME(6)) = last_seen_at \
                    WHEN 'long' THEN LENGTH(value) ELSE CAST(value AS SIGNED) END) FROM inspection.findings GROUP BY 1 ORDER BY 1";
-    assert_eq!(rows(&client, summary).await?, ["long|1|255", "many|1000|0", "now|1|1", "sampled|1|1001"]);
+    assert_eq!(rows(&client, summary).await?, ["long|1|255", "many|25000|0", "now|1|1", "sampled|1|25001"]);
 
     for (sql, expected) in [
         (format!("CREATE RULE now SEVERITY INFO AS {cluster_wide}, 1 AS item, 1 AS value"), "already exists"),

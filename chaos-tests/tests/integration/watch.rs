@@ -436,7 +436,7 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn watches_are_listed_and_can_be_killed_from_any_replica() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
+    let cluster = Cluster::start_with(3, "[sql]\nredact_statements = 0\n").await?;
     let (client, other) = (cluster.client_of_all()?, cluster.client(2)?);
     let mut node = publisher(&client, "a");
     let revision = node.push(counter(0)).await?.revision;
@@ -450,8 +450,10 @@ async fn watches_are_listed_and_can_be_killed_from_any_replica() -> Result<()> {
     other.query(&format!("KILL QUERY {}", find(&format!("info = '{COUNTER}'")).await?)).await?;
     assert_eq!(idle.failure().await?.code(), ErrorCode::Killed, "a killed watch must not fail over");
 
-    // A watch is throttled to a longer interval if its query takes most of the requested interval.
-    let mut slow = Watcher::start(&client, "SELECT value, SLEEP(0.3 + value) FROM cluster_counter").await?;
+    // A watch is throttled to a longer interval if its query computes for most of the requested interval.
+    let costly = "SELECT value, SLEEP(value), (SELECT COUNT(*) FROM information_schema.columns a, \
+        information_schema.columns b WHERE LOWER(CONCAT(a.column_name, b.column_name)) LIKE '%x%') FROM cluster_counter";
+    let mut slow = Watcher::start(&client, costly).await?;
     let id = find("info LIKE '%SLEEP%' AND state = 'throttled'").await?;
     node.push(counter(600)).await?;
     find(&format!("id = {id} AND state = 'running'")).await?;

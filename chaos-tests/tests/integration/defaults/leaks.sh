@@ -11,9 +11,9 @@ db.pass,hunter2-two
 jwt.signing_key,hunter2-three
 billing,sk_live_hunter2hunter2hunter2hunter2
 notify,https://hooks.slack.com/services/T0000/B0000/hunter2hunter2hunter2hun
-proxy_pass,http://backend
+http.server.proxy_pass,http://backend
 CSV
-    prints 'proxy_pass,http://backend' rows 'SELECT `key`, value FROM cluster_config
+    prints 'http.server.proxy_pass,http://backend' rows 'SELECT `key`, value FROM cluster_config
         WHERE node_type = "app" AND value <> "******"'
     lacks hunter2 ../data
 }

@@ -20,18 +20,13 @@ async fn replica_whose_log_has_filled_its_disk_recovers_by_itself() -> Result<()
     let disk = Mount::tmpfs(&cluster.member(1).data_dir, 200)?;
     cluster.start_all().await?;
     let client = cluster.client(1)?;
-    let (mut pushing, mut value) = (publisher(&client, "a"), 0);
-    let refused = loop {
-        value += 1;
-        assert!(value < 5_000, "the disk did not fill up");
-        if let Err(error) = pushing.push_whole(counter_with(value, 60_000)).await {
-            break error.to_string();
-        }
-    };
-    assert!(refused.contains("less than the reserve"), "{refused}");
-
-    until("pushes are accepted again", async || pushing.push(counter(-1)).await.ok()).await?;
-    assert_eq!(read_counter(&client, "a").await?, -1);
+    let mut pushing = publisher(&client, "a");
+    for value in 1..=1_200 {
+        until("the push is accepted", async || pushing.push_whole(counter_with(value, 60_000)).await.ok()).await?;
+    }
+    let log = cluster.process(1)?.log();
+    assert!(log.contains("less than the reserve") && log.contains("disk space recovered"), "{log}");
+    assert_eq!(read_counter(&client, "a").await?, 1_200);
     assert_eq!(cluster.stop(1)?, Some(0));
     disk.unmount()
 }

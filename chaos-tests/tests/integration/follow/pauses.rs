@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde_json::json;
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::faults::process::pause;
-use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT};
+use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT, until};
 
 use super::{COUNTER, reaches};
 
@@ -50,8 +50,7 @@ async fn slow_queries_of_an_address_do_not_block_its_quick_one() -> Result<()> {
     node.push(counter(1)).await?;
     let sleep = |number| client.follow::<serde_json::Value>(&format!("SELECT SLEEP(100), {number}"));
     let slow = Vec::from_iter((0..12).map(sleep));
-    let running = "SELECT IF(COUNT(*) >= 20, 'yes', 'no') FROM processlist WHERE info LIKE 'SELECT SLEEP%' OR info LIKE 'select sleep%'";
-    unum_chaos_tests::harness::query::reaches(&client, running, &["yes"]).await?;
+    until("all have started", async || cluster.metric(1, "unum_live_runs_total").filter(|runs| *runs >= 12.0)).await?;
     let quick = client.follow(COUNTER);
     reaches(&quick, json!([{"value": 1}])).await?;
     node.push(counter(2)).await?;

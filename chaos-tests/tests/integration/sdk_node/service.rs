@@ -170,6 +170,7 @@ async fn new_node_reports_the_secret_that_it_lacks() -> Result<()> {
     until("the secret is set again", set).await?;
     assert!(second.status().setting_errors.is_empty() && texts(&client, DRIFT).await?.is_empty());
     drop((first, second));
-    assert_fails(client.query("SET CONFIG test password = 'hunter3'").await, "encrypted for each node");
+    // The service remembers the keys of its nodes.
+    client.query("SET CONFIG test password = 'hunter3'").await?;
     Ok(())
 }

@@ -108,7 +108,7 @@ pub(crate) async fn run(command: CertCommand) -> Result<(), Error> {
         }
         CertCommand::Issue { who, out, hosts, authority, days } => issue(who, &out, hosts, &authority, days),
         CertCommand::Browser { hosts, authority } => {
-            authority::for_browsers(&authority, &hosts).map(|pem| pem.trim_end().to_owned())
+            return authority::for_browsers(&authority, &hosts).map_err(Error::Refused)?.lines().try_for_each(print);
         }
         CertCommand::Rotate { authority, out } => authority::rotate(&authority, &out),
         CertCommand::FinishRotation { authority } => {
