@@ -194,7 +194,7 @@ async fn query_ends_even_if_its_client_stops_reading() -> anyhow::Result<()> {
 #[ignore = "area tier"]
 async fn replica_publishes_a_process_list_of_many_long_statements() -> anyhow::Result<()> {
     const MANY: i64 = 160;
-    let cluster = Cluster::start_with(1, "[publish]\ninterval_ms = 200\n").await?;
+    let cluster = Cluster::start_with(1, "[sql]\nredact_statements = 0\n[publish]\ninterval_ms = 200\n").await?;
     let client = cluster.client(1)?;
     let patient = client.clone().with_timeout(Duration::from_secs(600));
     let many: Vec<_> = (0..MANY)

@@ -30,7 +30,9 @@ impl State {
         let is_volatile = self.apply_rules().reapplies_after_restarts()
             && *outcome == ConfigOutcome::Applied
             && warning.is_some_and(stored_text::is_lost_at_restart);
-        is_volatile.then(|| started_at_us(self, &setting.node)).flatten()
+        // An agent that has just started may not have published the start yet.
+        let last_push_us = || Some(self.nodes.get(&setting.node)?.received_at_us);
+        is_volatile.then(|| started_at_us(self, &setting.node).or_else(last_push_us)).flatten()
     }
 
     /// If a restart has undone an applied value, returns the target's new state and count of quick restarts.
