@@ -407,7 +407,9 @@ async fn each_of_ten_thousand_nodes_has_its_finding_and_its_resolution() -> anyh
     let first_term = term(&client).await?;
     client.query(&format!("CREATE RULE high SEVERITY WARNING {HIGH_COUNTER}")).await?;
     for (recovered, expected) in [(0, "firing|10000"), (1, "firing|9999 resolved|1"), (NODES, "resolved|10000")] {
-        push(recovered).await?;
+        if recovered > 0 {
+            push(recovered).await?;
+        }
         evaluate(&client).await?;
         evaluate(&client).await?;
         assert_eq!(rows(&client, counts).await?.join(" "), expected);
