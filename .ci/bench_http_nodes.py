@@ -18,7 +18,6 @@ from bench_systems import Unum, cpu_seconds, megabytes
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "client/python/src"))
 
 from unum_client import Node, Setting
-from unum_client._keep_alive import IDLE_MAX_S
 from unum_client._node.lease import ATTEMPT_TIMEOUT_S
 from unum_client._node.options import (
     ALL_TABLES_LABEL,
@@ -119,7 +118,6 @@ class SimulatedNode:
         # The value in the stored `config`, and its revision.
         self.stored: tuple[str, int] | None = None
         self.connection: Connection | None = None
-        self.used_at = 0.0
         self.calling = asyncio.Lock()
 
     async def run(self, delay_s: float) -> None:
@@ -157,12 +155,9 @@ class SimulatedNode:
             await pause()
 
     async def attempt(self, path: str, request: Json) -> Json:
-        if time.monotonic() - self.used_at >= IDLE_MAX_S:
-            self.disconnect()
         connection = self.connection = self.connection or await Connection.open(self.address)
         await connection.post(path, request)
         reply: Json = json.loads(b"".join([piece async for piece in connection.pieces()]))
-        self.used_at = time.monotonic()
         if connection.headers.get("connection") == "close":
             self.troubles.drops["Connection: close"] += 1
             self.disconnect()

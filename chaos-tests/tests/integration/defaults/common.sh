@@ -4,7 +4,7 @@
 
 export UNUM_ENDPOINTS=127.0.0.1:$PORT
 HTTP=127.0.0.1:$((PORT + 1))
-SPARE=$((PORT + 7))
+export SPARE=$((PORT + 7))
 
 fail() {
     echo "$*" >&2

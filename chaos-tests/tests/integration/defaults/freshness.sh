@@ -4,7 +4,10 @@
 . "${BASH_SOURCE%/*}/common.sh"
 
 status() { rows "SELECT DISTINCT status FROM cluster_$1"; }
-warnings() { unum sql -e "$1" 2>&1 >/dev/null; }
+warnings() { { unum sql -e "$1" >/dev/null; } 2>&1; }
+warns() { [[ $(warnings "$2") == *"$1"* ]]; }
+job() { printf 'n\n1\n' | unum push --node-type cron --id a --ttl 2s --table "$1" --file - "${@:2}" >/dev/null; }
+after_a_push() { job running && status "$1"; }
 agent() { unum agent --node-type host --state-dir state --interval 200ms --ttl 2s --every 200ms --id "$@" & }
 
 case_table_of_a_failing_or_removed_command_is_stale() {
@@ -14,7 +17,7 @@ case_table_of_a_failing_or_removed_command_is_stale() {
     eventually prints up status removed
     mv rows.csv away.csv
     eventually prints stale status failing
-    [[ $(warnings 'SELECT * FROM cluster_failing') == *'does not report cluster_failing'* ]]
+    warns 'does not report cluster_failing' 'SELECT * FROM cluster_failing'
     mv away.csv rows.csv
     eventually prints up status failing
 
@@ -25,8 +28,6 @@ case_table_of_a_failing_or_removed_command_is_stale() {
 }
 
 case_table_of_a_stopped_job_is_stale() {
-    job() { printf 'n\n1\n' | unum push --node-type cron --id a --ttl 2s --table "$1" --file - "${@:2}" >/dev/null; }
-    after_a_push() { job running && status "$1"; }
     job log --append --keep 1d
     job stopped
     eventually prints stale after_a_push stopped
@@ -44,8 +45,7 @@ case_all_series_are_published_or_queries_say_that_they_are_not() {
     { node all '' && node some 'rows_max = 100'; } >agent.toml
     unum agent --config agent.toml --state-dir state &
     eventually prints 'all,1636 some,100' rows 'SELECT node_id, COUNT(*) FROM cluster_metrics GROUP BY 1 ORDER BY 1'
-    is_told() { [[ $(warnings 'SELECT SUM(value) FROM cluster_metrics') == *truncated*app/some* ]]; }
-    eventually is_told
+    eventually warns 'only some of the rows of node app/some' 'SELECT SUM(value) FROM cluster_metrics'
     [[ $(warnings 'SELECT SUM(value) FROM cluster_metrics') != *app/all* ]]
 }
 
