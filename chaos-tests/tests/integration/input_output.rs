@@ -41,7 +41,14 @@ async fn invalid_cell_is_reported_with_its_node_until_the_value_is_replaced() ->
     let log = push(&cluster, "b", "lat", "ms\nN/A\n")?;
     assert!(log.contains("cluster_lat.ms is TEXT instead of BIGINT") && log.contains("node t/b pushed"), "{log}");
     let refusal = |text: &str| unum(&cluster, &["sql", "-e", text], "").map(|done| (done.code, done.stderr));
-    for ordered in [MAX, "SELECT (SELECT MAX(ms) FROM cluster_lat) AS ms"] {
+    for ordered in [
+        MAX,
+        "SELECT (SELECT MAX(ms) FROM cluster_lat) AS ms",
+        "SELECT ms, (SELECT COUNT(*) FROM cluster_lat) FROM cluster_lat ORDER BY ms",
+        "SELECT ms FROM cluster_lat UNION ALL SELECT ms FROM cluster_lat ORDER BY 1",
+        "SELECT MAX(known) FROM (SELECT COALESCE(ms, '0') AS known FROM cluster_lat) q",
+        "SELECT ms FROM cluster_lat GROUP BY ms ORDER BY ms",
+    ] {
         let (code, error) = refusal(ordered)?;
         assert!(code == Some(1) && error.contains("node t/b pushed"), "{ordered}: {error}");
     }

@@ -1,9 +1,11 @@
 //! Refuses to order a column that pushed strings have widened to TEXT, because its numbers would sort as text.
 
+use datafusion::common::Column;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::expr::WindowFunctionDefinition;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 
+use super::apply;
 use super::origins::{Origin, origin};
 use crate::Error;
 use crate::tables::read_context::ReadContext;
@@ -13,9 +15,16 @@ pub(super) fn check_order(plan: &LogicalPlan, view: &ReadContext, tables: &[(Str
     if !tables.iter().any(|(schema, table)| view.has_widened_columns(schema, table)) {
         return Ok(());
     }
+    first_refusal(plan, view)?.map_or(Ok(()), |why| Err(Error::Invalid(why)))
+}
 
+fn first_refusal(plan: &LogicalPlan, view: &ReadContext) -> datafusion::error::Result<Option<String>> {
     let mut refusal = None;
     plan.apply_with_subqueries(|node| {
+        for subquery in apply::subqueries(node) {
+            refusal = refusal.take().or(first_refusal(subquery, view)?);
+        }
+
         let mut check = |operand: &Expr| {
             for Origin { schema, own_table, own_name, .. } in origins(operand, node) {
                 refusal = refusal.take().or_else(|| view.order_refusal(&schema, &own_table, &own_name));
@@ -31,7 +40,7 @@ pub(super) fn check_order(plan: &LogicalPlan, view: &ReadContext, tables: &[(Str
             })
         })
     })?;
-    refusal.map_or(Ok(()), |why| Err(Error::Invalid(why)))
+    Ok(refusal)
 }
 
 /// The operands whose order decides the value of `expr`.
@@ -64,8 +73,9 @@ fn ordered_operands(expr: &Expr) -> Vec<&Expr> {
 fn origins(expr: &Expr, node: &LogicalPlan) -> Vec<Origin> {
     match expr {
         Expr::Column(column) => {
-            let of_input = |input: &LogicalPlan| Some(origin(input, input.schema().maybe_index_of_column(column)?));
-            node.inputs().into_iter().filter_map(of_input).collect()
+            let of_input =
+                |input: &LogicalPlan| Some(column_origins(input, input.schema().maybe_index_of_column(column)?));
+            node.inputs().into_iter().filter_map(of_input).flatten().collect()
         }
         Expr::Alias(alias) => origins(&alias.expr, node),
         Expr::ScalarFunction(call) if matches!(call.name(), "coalesce" | "nvl" | "nullif") => {
@@ -76,5 +86,19 @@ fn origins(expr: &Expr, node: &LogicalPlan) -> Vec<Origin> {
             results.flat_map(|result| origins(result, node)).collect()
         }
         _ => Vec::new(),
+    }
+}
+
+/// The table columns whose values can reach the output column `index` of `plan` unchanged.
+fn column_origins(plan: &LogicalPlan, index: usize) -> Vec<Origin> {
+    let of_expr = |exprs: &[Expr]| exprs.get(index).map(|expr| origins(expr, plan)).unwrap_or_default();
+    match plan {
+        LogicalPlan::TableScan(_) => vec![origin(plan, index)],
+        LogicalPlan::Projection(projection) => of_expr(&projection.expr),
+        LogicalPlan::Aggregate(aggregate) => of_expr(&aggregate.group_expr),
+        LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
+            plan.inputs().into_iter().flat_map(|input| column_origins(input, index)).collect()
+        }
+        _ => origins(&Expr::Column(Column::from(plan.schema().qualified_field(index))), plan),
     }
 }
