@@ -140,7 +140,8 @@ def test_missing_secret_shows_in_the_status_and_as_drift(client, name, start, ce
     directory = str(shutil.copytree(certs, tmp_path / "certs"))
     start("a", secret, certs=directory)
     until(set_secret)
-    new = start("b", secret, certs=str(shutil.copytree(certs, tmp_path / "other_key")))
+    other_key = shutil.copytree(certs, tmp_path / "other_key", ignore=shutil.ignore_patterns("secrets.key"))
+    new = start("b", secret, certs=str(other_key))
     assert values(new) == {"signing": ""}
     until(lambda: drift(client, name) == [("b", "signing")])
     assert new.eval("node.wait_for_settings(30).name, node.status().settings_origin.name") == ("INCOMPLETE",) * 2
