@@ -10,6 +10,8 @@ expect_monitoring() {
     expect_nodes "$NODES"
     expect 'ok ok ok' "SELECT state FROM cluster_sources WHERE capabilities LIKE '%logs%'
         AND collected_at >= FROM_UNIXTIME($1)"
+    expect 'mariadb postgres redis' "SELECT DISTINCT node_type FROM cluster_node_info
+        WHERE node_type NOT IN ('host', 'unum') AND process_memory > 0 ORDER BY 1"
     # The agent counts only the errors after its first poll.
     attempt 1 1 'sudo mariadb -e "SELECT * FROM mysql.absent"'
     attempt 1 1 'cd / && sudo -u postgres psql -c "SELECT 1/0"'
@@ -70,6 +72,7 @@ on 1 'sudo groupadd cache
 eventually on 1 'sudo test -S /tmp/private.sock -a -S /run/cache/group.sock'
 attempt 1 1 'sudo UNUM_DB_PASSWORD=hush unum database add redis+unix:///tmp/private.sock'
 printed 'No such file'
+printed 'has its own /tmp'
 attempt 1 0 'sudo UNUM_DB_PASSWORD=hush unum database add redis+unix:///run/cache/group.sock'
 on 1 'sudo sed -i "/group.sock.password/c password = { credential = \"cache\" }" /var/lib/unum-agent/agent.toml'
 follow 1 docs/INSTALL.md "Check the agent's access" 1 >/dev/null
