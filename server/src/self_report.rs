@@ -9,13 +9,13 @@ use unum_host::collect::{HostTables, host_ip};
 use unum_raft::Group;
 use unum_sdk::config::{config_table, push_requests};
 use unum_sdk::{Client, Error, Invalid, NodeDescription, OwnInstance, Publisher, TableRefusal, TableSnapshot};
+use unum_service::audit::AuditLog;
+use unum_service::builtin_tables::raft_status;
+use unum_service::query_registry::{HistoryMark, QueryRegistry};
 use unum_storage::StoreId;
 
 use crate::config::Options;
 use crate::config::settings::Settings;
-use crate::service::audit::AuditLog;
-use crate::service::builtin_tables::raft_status;
-use crate::service::query_registry::{HistoryMark, QueryRegistry};
 
 /// How long one push may take.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5);

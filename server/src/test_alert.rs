@@ -5,9 +5,9 @@ use std::path::Path;
 
 use unum_host::terminal;
 use unum_sdk::Invalid;
+use unum_service::alerts;
 
 use crate::config::File;
-use crate::service::alerts;
 
 /// Sends a test alert to each destination in a configuration file, and prints the outcomes.
 ///

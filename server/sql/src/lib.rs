@@ -16,7 +16,7 @@
 //!
 //! Only `prepare` classifies statements; all other code relies on the resulting [`Prepared`].
 //!
-//! Read consistency and authentication are the caller's job: `unum_server::service` passes the read barrier first. This
+//! Read consistency and authentication are the caller's job: `unum_service` passes the read barrier first. This
 //! crate's tests therefore need no cluster.
 
 pub mod analysis;

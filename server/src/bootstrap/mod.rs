@@ -1,6 +1,6 @@
 //! Replica bootstrap: verifies the data directory's identity, or assigns one by creating or joining a cluster.
 //!
-//! The protocol by which the initial members create a cluster is in `service::cluster::init`.
+//! The protocol by which the initial members create a cluster is in `unum_service::cluster::init`.
 
 pub(crate) mod auto_id;
 pub(crate) mod join;
@@ -14,19 +14,19 @@ use std::collections::BTreeMap;
 use anyhow::bail;
 use tokio::runtime::Handle;
 use unum_common::tasks::TaskGroup;
+use unum_frontend::grpc::{self, PortRole};
+use unum_frontend::http::{self, Trusted};
+use unum_frontend::listener::Listener;
+use unum_frontend::mysql;
 use unum_proto::model::{FeatureLevel, ReplicaId};
 use unum_raft::transport::{BootstrapClient, Channels};
 use unum_raft::{DurableState, KnownMember};
 use unum_sdk::Invalid;
+use unum_service::cluster::init::InitialMember;
 use unum_storage::{DataDir, Identity};
 
 use crate::bootstrap::join::SeedMember;
 use crate::config::{Entry, Options};
-use crate::frontend::grpc::{self, PortRole};
-use crate::frontend::http::{self, Trusted};
-use crate::frontend::listener::Listener;
-use crate::frontend::mysql;
-use crate::service::cluster::init::InitialMember;
 use crate::telemetry::Telemetry;
 
 /// The listeners and hooks that a replica uses while waiting for bootstrap.

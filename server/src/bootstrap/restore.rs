@@ -23,13 +23,13 @@ use unum_proto::model::{ClusterId, FeatureLevel, Invalid, NodeKey, ReplicaId, se
 use unum_proto::stored::{Declaration, TypeValue};
 use unum_raft::{Content, Contents, format_1, seed};
 use unum_sdk::backup::Reader;
+use unum_service::history::archive;
 use unum_storage::{DataDir, Identity, SledEngine, Tree, keys};
 
 use super::ownership::{check_links, give_to_owner};
 use super::restore_history::HistorySource;
 use super::restore_target::Target;
 use crate::config::{Flags, PEER_PORT, parse_members};
-use crate::service::history::archive;
 
 /// A restored cluster's first revision is the wall clock divided by this many microseconds. That exceeds every revision
 /// of the original or an earlier restore, since no cluster sustains 10,000 entries per second.

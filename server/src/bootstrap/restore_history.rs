@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use unum_catalog::history::History;
 use unum_history::{DIRECTORY, Store, StoreKey};
 use unum_sdk::backup::Reader;
-
-use crate::service::history::archive;
+use unum_service::history::archive;
 
 /// The source of the history files for a restored cluster.
 #[derive(Debug)]

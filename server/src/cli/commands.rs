@@ -20,13 +20,13 @@ use unum_proto::io_error;
 use unum_proto::model::ReplicaId;
 use unum_raft::{Failure, StopReason};
 use unum_sdk::Invalid;
+use unum_service::cluster::init;
 
 use super::{Cli, Command, Id, RecoverArgs, RestoreArgs, allocator};
 use crate::bootstrap::auto_id::{AutoFlags, Retired};
 use crate::bootstrap::restore;
 use crate::bootstrap::restore::NewReplica;
 use crate::config::{File, Flags};
-use crate::service::cluster::init;
 use crate::telemetry::Telemetry;
 use crate::{check, demo, serve, telemetry, test_alert};
 

@@ -8,8 +8,7 @@ use unum_catalog::{NODES_MAX, TABLES_MAX, pace};
 use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
-
-use crate::service::alerts;
+use unum_service::alerts;
 
 /// The definition of a replica setting.
 pub(super) struct Setting {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use unum_common::tunable::Tunable;
 use unum_host::memory;
 use unum_raft::CompactionBounds;
+use unum_service::ingest::quota;
+use unum_service::query_registry;
 
 use super::file::File;
-use crate::service::ingest::quota;
-use crate::service::query_registry;
 
 /// The settings that can change without a restart.
 #[derive(Debug, Clone)]

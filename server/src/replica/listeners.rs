@@ -3,17 +3,17 @@
 use std::net::SocketAddr;
 
 use unum_common::runtime::run_on;
+use unum_frontend::grpc::{self, Services};
+use unum_frontend::http::{self, HostNames, Probes, QueryApi, Trusted};
+use unum_frontend::listener::{self, Listener};
+use unum_frontend::local_users::LocalUsers;
+use unum_frontend::mysql::{self, Authenticator};
+use unum_frontend::publishing::Publishing;
+use unum_service::ingest::upload::UploadService;
+use unum_service::watch::live::LiveQueries;
 
 use super::services::Context;
 use crate::config::Options;
-use crate::frontend::grpc::{self, Services};
-use crate::frontend::http::{self, HostNames, Probes, QueryApi, Trusted};
-use crate::frontend::listener::{self, Listener};
-use crate::frontend::local_users::LocalUsers;
-use crate::frontend::mysql::{self, Authenticator};
-use crate::frontend::publishing::Publishing;
-use crate::service::ingest::upload::UploadService;
-use crate::service::watch::live::LiveQueries;
 use crate::telemetry::Telemetry;
 
 /// The sockets of a replica, bound before anything else so that an address in use stops the start early.

@@ -18,15 +18,15 @@ use unum_proto::model::NodeKey;
 use unum_proto::pki::tls::Certificates;
 use unum_raft::{Group, Member};
 use unum_sdk::Invalid;
+use unum_service::alerts;
+use unum_service::cluster::floor::Floor;
+use unum_service::query::Threads;
 use unum_storage::{Batch, DataDir, Tree};
 
 pub(crate) use self::listeners::Addresses;
 pub(crate) use self::listeners::Listeners;
 use crate::config::settings::Settings;
 use crate::config::{File, Options};
-use crate::service::alerts;
-use crate::service::cluster::floor::Floor;
-use crate::service::query::Threads;
 use crate::telemetry::Telemetry;
 
 /// How long a failed replica waits for its tasks to stop.

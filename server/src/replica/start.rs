@@ -7,6 +7,9 @@ use unum_common::runtime::DedicatedRuntime;
 use unum_common::tasks::TaskGroup;
 use unum_host::{Program, memory};
 use unum_raft::{AlarmKind, Group, KnownMember, Resources, Tasks};
+use unum_service::alerts;
+use unum_service::cluster::floor::Floor;
+use unum_service::query::Threads;
 use unum_storage::{DataDir, Identity};
 
 use super::services::{Context, Started};
@@ -15,9 +18,6 @@ use crate::bootstrap::{Waiting, admit, join};
 use crate::config::settings::{Settings, apply_settings};
 use crate::config::{Entry, Options};
 use crate::self_report::{self, OwnTables};
-use crate::service::alerts;
-use crate::service::cluster::floor::Floor;
-use crate::service::query::Threads;
 use crate::telemetry::Telemetry;
 
 /// A data directory that belongs to a cluster.

@@ -48,29 +48,11 @@ fn files_containing(path: &Path, text: &str) -> std::io::Result<Vec<String>> {
 }
 
 #[test]
-fn modules_import_only_from_permitted_layers() -> std::io::Result<()> {
+fn layers_below_the_frontend_use_no_wire_types() -> std::io::Result<()> {
     // Tests run in the package's directory.
-    for (dir, forbidden) in [
-        (
-            "src/service",
-            &[
-                "crate::frontend",
-                "crate::config",
-                "crate::replica",
-                "crate::bootstrap",
-                "unum_storage::",
-                "tonic::",
-                "wire::",
-            ][..],
-        ),
-        ("src/frontend", &["crate::config", "crate::replica", "crate::bootstrap", "unum_storage::", "unum_catalog::"]),
-        ("catalog/src", &["wire::"]),
-        ("sql/src", &["wire::"]),
-    ] {
-        for import in forbidden {
-            assert!(!files_containing(Path::new("src"), import)?.is_empty(), "the rule for {import} is outdated");
-            assert_eq!(files_containing(Path::new(dir), import)?, [""; 0], "{dir} must not use {import}");
-        }
+    assert!(!files_containing(Path::new("frontend/src"), "wire::")?.is_empty(), "the rule is outdated");
+    for dir in ["catalog/src", "sql/src", "service/src"] {
+        assert_eq!(files_containing(Path::new(dir), "wire::")?, [""; 0], "{dir} must not use wire types");
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use crate::{KnownSchema, Outcome, State};
 /// Retention of one replica's entries.
 pub(super) const RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: u64::MAX };
 
-/// The audit table's columns, which are part of the data format. Their descriptions are in `service::audit`.
+/// The audit table's columns, which are part of the data format. Their descriptions are in `unum_service::audit`.
 const COLUMNS: &[(&str, DataType, &str)] = &[
     ("time", DataType::Timestamp, ""),
     ("user", DataType::Text, ""),

@@ -1,4 +1,4 @@
-//! The receiving side of the peer protocol, called by the server's `frontend` module.
+//! The receiving side of the peer protocol, called by `unum_frontend`.
 
 use std::path::PathBuf;
 use std::sync::Arc;

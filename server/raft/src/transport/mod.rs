@@ -4,7 +4,7 @@
 //!   blocking, each peer has one each for heartbeats, log entries, snapshots, ReadIndex, forwarded writes and the
 //!   remaining RPCs.
 //! - `network` is the client for openraft's messages, and [`PeerClient`] for Unum's own.
-//! - `inbound` and `snapshot_transfer` are the receiving side, which the server's `frontend` module calls.
+//! - `inbound` and `snapshot_transfer` are the receiving side, which `unum_frontend` calls.
 //! - [`BootstrapClient`] is the client for cluster bootstrap.
 //! - Raft trusts its input, so `roster` checks the sender, `validate` the content and `leader_check` leadership claims.
 //!   `recovery::vote_guard` restricts a rejoining replica.

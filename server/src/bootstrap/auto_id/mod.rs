@@ -24,11 +24,11 @@ use anyhow::{Context, bail, ensure};
 use unum_proto::model::{Address, ReplicaId};
 use unum_raft::{Failure, Group, Stop, StopReason};
 use unum_sdk::{Change, Client, Invalid};
+use unum_service::cluster::init;
 
 use self::credentials::Credentials;
 use self::volume::Volume;
 use crate::config::{self, File, Flags};
-use crate::service::cluster::init;
 
 /// The timeout of a membership change. One endpoint gets a third of it, which must cover the leader's quorum checks.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);

@@ -11,7 +11,7 @@
 //! -- ROLLOUT 1, 25%, 100% [BAKE 10m] [GUARD rule, …]
 //! ```
 //!
-//! This module parses them; `unum_server::service::node_config` selects the nodes and applies the change.
+//! This module parses them; `unum_service::node_config` selects the nodes and applies the change.
 
 mod change;
 mod grammar;

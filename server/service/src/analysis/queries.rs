@@ -1,0 +1,76 @@
+//! Runs the report's analysis inside the calling statement.
+
+use std::time::{Duration, Instant};
+
+use arrow::array::RecordBatch;
+use async_trait::async_trait;
+use unum_proto::model::{ReplicaId, ResultFooter, ResultHeader};
+use unum_report::model::Diagnosis;
+use unum_report::{Failure, Record, Request, Rows, Screening, Sql, Timestamp};
+use unum_sdk::QueryResult;
+use unum_sql::analysis::Caller;
+use unum_sql::{Engine, Error, Named};
+
+/// After this time, the remaining queries of a rule's analysis fail at once. The analysis then returns the incidents
+/// that it has finished, which the rule's wall-clock limit of 120 seconds would discard.
+const RULE_TIME_MAX: Duration = Duration::from_secs(100);
+
+pub(super) struct Queries<'a> {
+    pub(super) engine: &'a Engine,
+    pub(super) caller: &'a Caller,
+    pub(super) screening: Option<&'a Screening>,
+    pub(super) started: Instant,
+}
+
+impl Queries<'_> {
+    /// `examines` is asked before each suspect node, worst first. The nodes that it rejects are reported as omitted.
+    pub(super) async fn diagnose(
+        &self,
+        request: &Request,
+        since: Timestamp,
+        examines: &(dyn Fn(&str) -> bool + Sync),
+    ) -> Result<Diagnosis, Error> {
+        unum_report::diagnose_selected(self, request, since, examines, self.screening).await.map_err(
+            |error| match error {
+                unum_sdk::Error::NotPermitted(why) => unum_catalog::rbac::Denied(why).into(),
+                unum_sdk::Error::Refused(why) => Error::Invalid(why),
+                other => Error::Invalid(other.to_string()),
+            },
+        )
+    }
+}
+
+/// Converts rows through the SDK, so that their values equal those of `unum report`.
+pub fn records_of(batch: RecordBatch) -> Result<Vec<Record>, String> {
+    let header = ResultHeader { revision: 0, replica: ReplicaId::from(0), nodes_up: 0, nodes_total: 0 };
+    let footer = ResultFooter { rows: 0, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
+    let result = QueryResult::from_batch(header, footer, batch);
+    let mut records = Vec::new();
+    for row in result.rows() {
+        let names = result.schema.fields().iter().map(|field| field.name());
+        let cells: Result<_, _> = names.map(|name| row.get(name).map(|cell| (name.clone(), cell))).collect();
+        records.push(Record(cells.map_err(|error| error.to_string())?));
+    }
+    Ok(records)
+}
+
+#[async_trait]
+impl Sql for Queries<'_> {
+    async fn select(&self, sql: &str) -> Result<Rows, Failure> {
+        if self.caller.rule().is_some() && self.started.elapsed() >= RULE_TIME_MAX {
+            return Err(Failure::Failed(format!("the analysis took longer than {} s", RULE_TIME_MAX.as_secs())));
+        }
+        // Lets the thread pool cancel the statement, or lower its priority.
+        tokio::task::yield_now().await;
+        let (batches, warnings) = self.caller.select(self.engine, sql).await.map_err(|error| match error {
+            Error::Denied(_) => Failure::Denied(error.to_string()),
+            Error::Unknown(Named::Schema | Named::Table | Named::Column, _) => Failure::Missing,
+            other => Failure::Failed(other.to_string()),
+        })?;
+        let mut records = Vec::new();
+        for batch in batches {
+            records.extend(records_of(batch).map_err(Failure::Failed)?);
+        }
+        Ok(Rows { records, warnings })
+    }
+}

@@ -1,0 +1,80 @@
+//! A client's end of a live query: turns the versions in its mailbox into the pieces of a response body.
+
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use unum_proto::model::{ClusterId, ResultHeader};
+
+use super::encoding::{BatchEnd, Encoding, Form};
+use super::mailbox::{Mailbox, Position, Update};
+use super::version::Version;
+use crate::watch::{Error, ResumeToken};
+
+/// Dropping it ends the live query. It must not be used after an error or a cancelled call.
+#[derive(Debug)]
+pub struct Follower {
+    mailbox: Arc<Mailbox>,
+    cluster: ClusterId,
+    /// The hash of the client's result.
+    held: Option<u128>,
+    encoding: &'static Encoding,
+    sending: Option<Sending>,
+}
+
+/// A batch that is partly sent.
+#[derive(Debug)]
+struct Sending {
+    version: Weak<Version>,
+    position: Position,
+    form: Form,
+    next_piece: usize,
+}
+
+impl Follower {
+    pub(super) fn new(
+        mailbox: Arc<Mailbox>,
+        cluster: ClusterId,
+        held: Option<u128>,
+        encoding: &'static Encoding,
+    ) -> Self {
+        Self { mailbox, cluster, held, encoding, sending: None }
+    }
+
+    /// Whether the next piece starts a batch.
+    pub fn is_between_batches(&self) -> bool {
+        self.sending.is_none()
+    }
+
+    pub async fn next_piece(&mut self) -> Result<Bytes, Error> {
+        let mut sending = match self.sending.take() {
+            Some(sending) => sending,
+            None => {
+                let Update { version, position } = self.mailbox.take().await?;
+                Sending {
+                    version: Arc::downgrade(&version),
+                    position,
+                    form: version.form_for(self.held),
+                    next_piece: 0,
+                }
+            }
+        };
+        let version = sending.version.upgrade().ok_or(Error::Overtaken)?;
+        let revision = sending.position.revision;
+        let end = BatchEnd {
+            header: ResultHeader { revision, ..version.summary.header },
+            row_count: version.rows.num_rows() as u32,
+            age: sending.position.confirmed_at.elapsed(),
+            token: ResumeToken { cluster: self.cluster, revision, hash: version.hash },
+        };
+        let batch = version.batch(self.encoding, sending.form);
+        drop(version);
+        let batch = batch.await?;
+        if let Some(piece) = batch.pieces.list.get(sending.next_piece) {
+            sending.next_piece += 1;
+            self.sending = Some(sending);
+            return Ok(piece.clone());
+        }
+        self.held = Some(end.token.hash);
+        Ok((self.encoding.finish)(&batch.start_of_last, &end).into())
+    }
+}

@@ -1,0 +1,101 @@
+//! Live queries: watches that share their runs, and run only when their inputs change.
+//!
+//! The followers of equal statements with equal privileges are the members of one `feed`. One task, the `hub`, owns all
+//! feeds. It compares successive states, starts the runs that are due, and leaves each new `version` in the members'
+//! mailboxes. It never waits for a client: a [`Follower`] takes the latest version when its connection has room.
+//!
+//! `docs/design/live-queries.md` gives the reasons.
+
+mod budget;
+mod delta;
+mod encoding;
+mod feed;
+mod feeds;
+mod follower;
+mod hub;
+mod mailbox;
+mod member;
+mod quota;
+mod run;
+#[cfg(test)]
+mod tests;
+mod version;
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use unum_proto::model::Query;
+use unum_sql::watch::select_digest;
+
+pub use self::encoding::{BatchEnd, Content, Encoding, Form, PIECE_BYTES, Pieces};
+pub use self::follower::Follower;
+use self::member::Member;
+pub use self::member::NEXT_BATCH_WITHIN;
+use self::quota::Quotas;
+use super::{BARRIER_TIMEOUT, Error, ResumeToken, off_runtime};
+use crate::auth::principal::Requester;
+use crate::query::{self, QueryService};
+
+/// The most input that is tokenized, compared or encoded on a thread that serves requests.
+const INLINE_BYTES_MAX: usize = 4096;
+
+/// A replica's live queries. Clones share them.
+#[derive(Debug, Clone)]
+pub struct LiveQueries {
+    queries: Arc<QueryService>,
+    quotas: Quotas,
+    /// Bounded by the quota of followers.
+    joining: mpsc::UnboundedSender<Member>,
+}
+
+impl LiveQueries {
+    /// Returns the service and its task, which the caller must run. The task ends all followers at `stop`.
+    pub fn new(queries: Arc<QueryService>, stop: CancellationToken) -> (Self, BoxFuture<'static, ()>) {
+        let (joining, members) = mpsc::unbounded_channel();
+        let quotas = Quotas::new(queries.group().replica());
+        let hub = hub::run(Arc::clone(&queries), quotas.clone(), members);
+        let task = Box::pin(async move {
+            stop.run_until_cancelled(hub).await;
+        });
+        (Self { queries, quotas, joining }, task)
+    }
+
+    /// Lists a follower in the process list and passes its read barrier, without waiting for the first result.
+    pub async fn follow(
+        &self,
+        mut query: Query,
+        requester: Requester,
+        resume: Option<ResumeToken>,
+        encoding: &'static Encoding,
+    ) -> Result<Follower, Error> {
+        let group = self.queries.group();
+        if let Some(token) = &resume {
+            token.apply_to(&mut query, group.cluster_id())?;
+        }
+        let listed = self.queries.list_follower(&query, &requester);
+        let member = Member::new(query, requester, listed, &self.quotas)?;
+        let sql = member.query.sql.clone();
+        let digest = inline_if_small(sql.len(), move || Ok(select_digest(&sql)?)).await?;
+        member.handle().set_text(&member.query.sql, digest.into());
+
+        member.handle().set_stage("waiting for the read barrier");
+        let deadline = Instant::now() + BARRIER_TIMEOUT.min(member.query.timeout);
+        let newest = group.read_barrier(deadline).await.map_err(query::Error::from)?.revision;
+        if newest < member.query.min_revision {
+            return Err(query::Error::unknown_revision(member.query.min_revision, newest).into());
+        }
+        let follower = Follower::new(member.mailbox(), group.cluster_id(), resume.map(|token| token.hash), encoding);
+        self.joining.send(member).map_err(|_| query::Error::Stopping { replica: group.replica() })?;
+        Ok(follower)
+    }
+}
+
+async fn inline_if_small<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    if bytes <= INLINE_BYTES_MAX { work() } else { off_runtime(work).await }
+}
