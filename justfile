@@ -23,7 +23,7 @@ demo:
 # Run the throughput benchmarks of docs/PERFORMANCE.md.
 bench:
     cargo build --release --workspace --exclude unum-fuzz --bins
-    .ci/bench compare
+    chaos-tests/bench/run compare
 
 # Fuzz one target for an hour. Targets are listed in server/fuzz/src/lib.rs.
 fuzz target:

@@ -1,5 +1,5 @@
-//! The fleet benchmark: records real agents, and measures the cost of each kind of node. `.ci/bench` replays the
-//! same recordings as large fleets, and against PostgreSQL.
+//! The fleet benchmark: records real agents, and measures the cost of each kind of node. `chaos-tests/bench` replays
+//! the same recordings as large fleets, and against PostgreSQL.
 //!
 //! The databases are those of the trial `sources`, with 300 tables and 600 statements. Recordings are kept in
 //! `UNUM_FLEET_RECORDINGS` if it is set, so that later runs and other builds replay the same data.
@@ -147,11 +147,11 @@ async fn sustained(_: u64) -> anyhow::Result<()> {
     bench_script(&["fleet"]).await
 }
 
-/// Runs a benchmark of `.ci/bench` with the binaries of this build.
+/// Runs a benchmark of `chaos-tests/bench/run` with the binaries of this build.
 pub(super) async fn bench_script(args: &[&str]) -> anyhow::Result<()> {
-    let mut command = std::process::Command::new(source_path(".ci/bench"));
+    let mut command = std::process::Command::new(source_path("chaos-tests/bench/run"));
     command.args(args).arg("--binaries").arg(binary("unum")?.with_file_name(""));
     let status = tokio::task::spawn_blocking(move || command.status()).await??;
-    ensure!(status.success(), ".ci/bench {}: {status}", args.join(" "));
+    ensure!(status.success(), "chaos-tests/bench/run {}: {status}", args.join(" "));
     Ok(())
 }

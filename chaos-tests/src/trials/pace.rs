@@ -1,4 +1,5 @@
-//! Trial of the pace. A slow disk overloads a replica on any machine. `.ci/bench swarm-overload` uses CPU time instead.
+//! Trial of the pace. A slow disk overloads a replica on any machine. The benchmark `swarm-overload` uses CPU time
+//! instead.
 
 use std::time::Duration;
 

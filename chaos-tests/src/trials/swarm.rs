@@ -1,4 +1,4 @@
-//! Trial of many nodes with their own connections. The scenario is in `.ci/bench_swarm_scenarios.py`.
+//! Trial of many nodes with their own connections. The scenario is in `chaos-tests/bench/swarm_scenarios.py`.
 
 use super::fleet::bench_script;
 use super::trial::{Trial, cannot_run, case};

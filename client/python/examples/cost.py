@@ -1,4 +1,4 @@
-"""The program that `.ci/bench node` measures. That benchmark describes its arguments and its input."""
+"""The program that `chaos-tests/bench/run node` measures. That benchmark describes its arguments and its input."""
 
 import sys
 from dataclasses import dataclass

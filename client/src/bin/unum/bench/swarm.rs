@@ -33,7 +33,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The pushes that ended since the last line of progress. `.ci/bench` reads these lines while it injects faults.
+/// The pushes that ended since the last line of progress. `chaos-tests/bench` reads them while it injects faults.
 #[derive(Debug, Default, Serialize)]
 struct Progress {
     acknowledged: u64,

@@ -97,7 +97,7 @@ pub(super) async fn run(args: &BenchArgs, clients: Clients) -> Result<Vec<Report
     let queries = QUERIES.into_iter().filter(|query| rate > 0.0 && has_table(query.table)).collect();
     let queries = Queries { queries, rate, nodes: args.nodes, clients, postgres: args.postgres.clone() };
 
-    // `.ci/bench` starts its own measurements from this line.
+    // `chaos-tests/bench/run` starts its own measurements from this line.
     eprintln!("loaded {} nodes; warming up", args.nodes);
     let period = args.period();
     let work = async { tokio::join!(pushes(nodes, args, period), queries.run(period)) };

@@ -1,4 +1,4 @@
-"""The systems that .ci/bench measures. Each runs on loopback in a temporary directory, for the length of a `with` block."""
+"""The systems that chaos-tests/bench/run measures. Each runs on loopback in a temporary directory, for the length of a `with` block."""
 
 import base64
 import glob

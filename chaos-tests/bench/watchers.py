@@ -1,4 +1,4 @@
-"""Watchers of live queries on Unum, and of key prefixes on etcd. bench_follow.go generates the load."""
+"""Watchers of live queries on Unum, and of key prefixes on etcd. watchers.go generates the load."""
 
 import json
 import shutil
@@ -9,9 +9,9 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from bench_swarm import Swarm
-from bench_swarm_scenarios import steady
-from bench_systems import Etcd, Unum, cpu_seconds, megabytes, output
+from swarm import Swarm
+from swarm_scenarios import steady
+from systems import Etcd, Unum, cpu_seconds, megabytes, output
 
 # Long enough to include one of Unum's progress messages to each watcher.
 IDLE_SECONDS = 10
@@ -38,7 +38,7 @@ class Measurement(NamedTuple):
 
 def build_generator(directory: str) -> str:
     go = shutil.which("go") or sys.exit("go is not on PATH; the load generator needs Go 1.25 or later")
-    program = f"{directory}/bench_follow"
+    program = f"{directory}/watchers"
     output(go, "build", "-o", program, str(Path(__file__).with_suffix(".go")))
     return program
 

@@ -6,7 +6,7 @@ import subprocess
 import sys
 import time
 
-from bench_swarm import (
+from swarm import (
     NODES_UP,
     QUERY_SECONDS_MAX,
     RECOVERY_SECONDS_MAX,
@@ -14,7 +14,7 @@ from bench_swarm import (
     Shape,
     Swarm,
 )
-from bench_systems import bench_command
+from systems import bench_command
 
 # The time after the last node has started, before the measurement.
 SETTLE_SECONDS = 10

@@ -1,4 +1,4 @@
-// The load generator of `.ci/bench follow`. It measures the time from a write to its last watcher, on Unum or etcd.
+// The load generator of `chaos-tests/bench/run follow`. It measures the time from a write to its last watcher, on Unum or etcd.
 //
 // Each watcher has its own gRPC connection, and follows the members of one service. A change gives one member a new
 // endpoint, through HTTP. Watchers find the change's number in the raw stream, so neither system's format is decoded.

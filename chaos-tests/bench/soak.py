@@ -1,4 +1,4 @@
-"""What `.ci/bench soak` adds to a replayed fleet: a real server with incidents, the alerts about it, and an operator's queries."""
+"""What `chaos-tests/bench/run soak` adds to a replayed fleet: a real server with incidents, the alerts about it, and an operator's queries."""
 
 import json
 import signal
@@ -10,7 +10,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from bench_systems import Postgres, Unum, output
+from systems import Postgres, Unum, output
 
 # The nodes that run one application.
 COPIES = 6

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
-from bench_systems import Run, Unum, bench_command, cpu_seconds, megabytes, metrics
+from systems import Run, Unum, bench_command, cpu_seconds, megabytes, metrics
 
 REPLICAS = (1, 2, 3)
 # One thread of a load generator serves this many clients.

@@ -13,9 +13,9 @@ from logging.handlers import BufferingHandler
 from pathlib import Path
 from typing import Any, Self
 
-from bench_systems import Unum, cpu_seconds, megabytes
+from systems import Unum, cpu_seconds, megabytes
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "client/python/src"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "client/python/src"))
 
 from unum_client import Node, Setting
 from unum_client._node.lease import ATTEMPT_TIMEOUT_S
