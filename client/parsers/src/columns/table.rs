@@ -93,9 +93,10 @@ impl<'a> Table<'a> {
         });
         let sample: Vec<_> = sampled.map(|(_, line)| split(line, width)).collect();
         let ruled = rule.as_ref().and_then(|rule| titles::ruled(header.1, &names, rule, &sample));
-        let mut titles = ruled.or_else(|| titles::grouped(header.1, &names, &sample)).ok_or_else(|| {
-            at(header.0, "without rows, a title of two words cannot be told from two titles", DELIMITED)
-        })?;
+        let mut titles = match ruled {
+            Some(titles) => titles,
+            None => titles::grouped(header.1, &names, &sample).map_err(|cause| at(header.0, cause, DELIMITED))?,
+        };
         if has_margin(&titles[0], rows()) {
             titles.insert(0, Word::blank(0, 1));
         }
