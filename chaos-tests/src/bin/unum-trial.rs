@@ -94,6 +94,8 @@ enum JudgedKind {
     Select,
     /// Ordinary queries with ratios, JSON, nested limits, offsets and guards.
     Pattern,
+    /// Syntax that MySQL lacks, compared with DuckDB.
+    Extension,
     /// Every type in every argument position of every function.
     Matrix,
 }
@@ -108,6 +110,7 @@ impl Judge {
         let is_pattern = matches!(self.kind, JudgedKind::Pattern);
         let reference = if self.mysql_alone || is_pattern { Reference::MySql } else { Reference::MariaDb };
         match &self.mysql {
+            _ if matches!(self.kind, JudgedKind::Extension) => runner.start_duckdb().await?,
             Some(socket) => runner.add_mysql(socket, reference, self.nodes as usize).await?,
             None => runner.start_mysql(reference, self.nodes as usize).await?,
         }
@@ -124,6 +127,7 @@ impl Judge {
             JudgedKind::Expression => Kind::Expression,
             JudgedKind::Select => Kind::Select,
             JudgedKind::Pattern => Kind::Pattern,
+            JudgedKind::Extension => Kind::Extension,
             JudgedKind::Matrix => {
                 let matrix = sql_diff::matrix::run(&runner, self.seed).await?;
                 self.write(&matrix.text)?;

@@ -7,10 +7,11 @@
 //! 3. `compare` checks the results: doubles within a relative tolerance, everything else exactly.
 //! 4. `shrink` minimizes failures, `differences` excuses the known ones, and `report` groups the rest.
 //!
-//! The patterns must match `mysql`. Random expressions and queries also reach the servers' own bugs, so they may match
-//! either one. `matrix` covers all argument types, and `corpus` runs SQLite's sqllogictest files.
+//! The patterns must match `mysql`, or `duckdb` where MySQL lacks the syntax. Random expressions and queries also reach
+//! the servers' own bugs, so they may match either server. `matrix` covers all argument types, and `corpus` runs
+//! SQLite's sqllogictest files.
 //!
-//! Only values are compared. Performance, result column names and Unum's extensions to MySQL are not tested.
+//! Only values are compared. Performance and result column names are not tested.
 
 mod campaign;
 pub mod case;
@@ -18,6 +19,7 @@ pub mod cell;
 pub mod compare;
 pub mod corpus;
 pub mod differences;
+mod duckdb;
 pub mod generate;
 pub mod mariadb;
 pub mod matrix;

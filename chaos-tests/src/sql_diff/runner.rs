@@ -8,6 +8,7 @@ use anyhow::Context;
 use super::case::Case;
 use super::cell::Answer;
 use super::compare::{self, Verdict};
+use super::duckdb::DuckDb;
 use super::mariadb::MariaDb;
 use super::mysql::MySql;
 use super::tables;
@@ -33,6 +34,8 @@ pub struct Runner {
     pub(super) mariadb: MariaDb,
     pub(super) unum: Unum,
     witness: Option<(MySql, Reference)>,
+    /// If present, the only reference.
+    duckdb: Option<DuckDb>,
     /// The MySQL server, if the runner started it.
     mysql_server: Option<Database>,
     /// A counter that makes statements unique, to bypass the plan cache.
@@ -46,6 +49,7 @@ impl Runner {
             mariadb: MariaDb::start(IN_FLIGHT).await?,
             unum: Unum::start(unumd).await?,
             witness: None,
+            duckdb: None,
             mysql_server: None,
             fresh: AtomicUsize::new(0),
         };
@@ -69,6 +73,12 @@ impl Runner {
         self.add_mysql(Path::new(&socket), reference, nodes).await
     }
 
+    /// Starts DuckDB, and makes it the only reference.
+    pub async fn start_duckdb(&mut self) -> anyhow::Result<()> {
+        self.duckdb = Some(DuckDb::start(&tables::all()).await?);
+        Ok(())
+    }
+
     /// Like `judge`, but bypasses Unum's plan cache.
     pub async fn judge_with_a_fresh_plan(&self, case: &Case) -> anyhow::Result<Verdict> {
         let number = self.fresh.fetch_add(1, Ordering::Relaxed);
@@ -82,6 +92,14 @@ impl Runner {
 
     async fn judged(&self, case: &Case, sql: &str) -> anyhow::Result<Verdict> {
         let ordered = case.ordered();
+        if let Some(duckdb) = &self.duckdb {
+            // DuckDB writes the null treatment inside the call.
+            let theirs = case.statement(Dialect::Unum).replace(") IGNORE NULLS", " IGNORE NULLS)");
+            let theirs = theirs.replace(") RESPECT NULLS", ")");
+            let (duckdb, unum) = tokio::join!(duckdb.query(&theirs), self.unum.query(sql));
+            return Ok(compare::judge(duckdb?, unum?, ordered));
+        }
+
         match &self.witness {
             None => {
                 let ours = case.statement(Dialect::MariaDb);

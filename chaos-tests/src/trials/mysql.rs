@@ -1,4 +1,4 @@
-//! Differential SQL trial against MySQL and MariaDB; see `sql_diff`.
+//! Differential SQL trial against MySQL, MariaDB and DuckDB; see `sql_diff`.
 //!
 //! CI runs 1,000 statements of each kind, some of them twice. `unum-trial judge` runs any number and reports failures
 //! by construct.
@@ -18,6 +18,7 @@ pub(super) const TRIAL: Trial = Trial {
         case!(Area 280 expressions_on_one_node),
         case!(Area 280 selects_on_three_nodes),
         case!(Area 280 patterns_on_three_nodes),
+        case!(Area 280 extensions_on_three_nodes),
         case!(Manual 1200 expressions_on_three_nodes),
         case!(Manual 1200 selects_on_one_node),
         case!(Manual 36000 many_expressions),
@@ -34,7 +35,11 @@ const REFUSED_MAX: usize = 10;
 async fn agree(kind: Kind, cases: usize, nodes: usize, seed: u64) -> anyhow::Result<()> {
     cannot_run(mariadb::unavailable())?;
     let mut runner = Runner::open("unumd", nodes).await?;
-    runner.start_mysql(if kind == Kind::Pattern { Reference::MySql } else { Reference::MariaDb }, nodes).await?;
+    match kind {
+        Kind::Expression | Kind::Select => runner.start_mysql(Reference::MariaDb, nodes).await?,
+        Kind::Pattern => runner.start_mysql(Reference::MySql, nodes).await?,
+        Kind::Extension => runner.start_duckdb().await?,
+    }
     let report = sql_diff::run(&runner, &Options { cases, seed, kind }).await?;
     let counts = &report.counts;
     print_line(&counts.to_string());
@@ -43,6 +48,7 @@ async fn agree(kind: Kind, cases: usize, nodes: usize, seed: u64) -> anyhow::Res
     let is_kept = counts.wrong + counts.broken == 0
         && match kind {
             Kind::Pattern => refused + counts.shape + counts.listed == 0,
+            Kind::Extension => counts.same == counts.total(),
             Kind::Expression | Kind::Select => is_at_most(refused, REFUSED_MAX),
         };
     Violation::WrongRows.ensure(is_kept, || report.text())
@@ -58,6 +64,10 @@ async fn selects_on_three_nodes(seed: u64) -> anyhow::Result<()> {
 
 async fn patterns_on_three_nodes(seed: u64) -> anyhow::Result<()> {
     agree(Kind::Pattern, SLICE, 3, seed).await
+}
+
+async fn extensions_on_three_nodes(seed: u64) -> anyhow::Result<()> {
+    agree(Kind::Extension, SLICE, 3, seed).await
 }
 
 async fn expressions_on_three_nodes(seed: u64) -> anyhow::Result<()> {

@@ -35,6 +35,8 @@ pub enum Kind {
     Select,
     /// An ordinary query whose answer depends on one detail. Only MySQL can be its reference.
     Pattern,
+    /// A pattern in syntax that MySQL lacks. Only DuckDB can be its reference.
+    Extension,
 }
 
 /// Generates case `number`, sometimes followed by a copy with other literals. Run them in order.
@@ -43,11 +45,12 @@ pub fn cases(kind: Kind, seed: u64, number: u64) -> Vec<Case> {
     let case = match kind {
         Kind::Expression => expression(number, &mut random),
         Kind::Select => select::case(&mut random),
-        Kind::Pattern => patterns::case(number, &mut random),
+        Kind::Pattern => patterns::case("families", number, &mut random),
+        Kind::Extension => patterns::case("extensions", number, &mut random),
     };
     let mut cases = vec![case];
     let kept = match kind {
-        Kind::Expression | Kind::Pattern => REPEAT_EXPRESSION,
+        Kind::Expression | Kind::Pattern | Kind::Extension => REPEAT_EXPRESSION,
         Kind::Select => REPEAT_SELECT,
     };
     if random.random_bool(kept) {

@@ -28,9 +28,9 @@ static GRAMMAR: LazyLock<HashMap<&'static str, Vec<&'static str>>> = LazyLock::n
     grammar
 });
 
-/// The cases take the families of patterns in turn.
-pub(super) fn case(number: u64, random: &mut StdRng) -> Case {
-    let families = &GRAMMAR["families"];
+/// The cases take the families of patterns that `root` lists in turn.
+pub(super) fn case(root: &str, number: u64, random: &mut StdRng) -> Case {
+    let families = &GRAMMAR[root];
     let family = families[number as usize % families.len()];
     let sql = expand(family, &mut HashMap::new(), random);
     let ordered = sql.ends_with(';');
