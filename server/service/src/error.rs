@@ -94,7 +94,7 @@ pub enum Error {
 impl From<AuthorizationError> for Error {
     fn from(ungranted: AuthorizationError) -> Self {
         match ungranted {
-            AuthorizationError::Denied(denied) => unum_sql::Error::from(denied).into(),
+            AuthorizationError::Denied(denied) => unum_sql::Error::denied(denied).into(),
             AuthorizationError::Unknown(why) => why.into(),
         }
     }

@@ -10,6 +10,11 @@ use datafusion::execution::{SessionState, TaskContext};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::future::BoxFuture;
 use unum_common::tunable::Tunable;
+use unum_dialect::syntax::modes::has_no_escapes;
+use unum_dialect::syntax::names::current_schema;
+use unum_dialect::syntax::{Digest, Tokens};
+use unum_dialect::variables;
+use unum_dialect::variables::Context;
 use unum_proto::model::limits::SQL_BYTES_MAX;
 use unum_proto::model::{QueryId, SqlSession, Value};
 use unum_proto::stored::change::Kind;
@@ -21,14 +26,10 @@ use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache, view_change
 use crate::prepared::{CachedRead, Prepared, Read};
 use crate::rules::LastResults;
 use crate::statement::{Select, Statement, ViewChange};
-use crate::syntax::modes::has_no_escapes;
-use crate::syntax::names::current_schema;
-use crate::syntax::{Digest, Tokens};
 use crate::tables::lookup::SmallRows;
 use crate::tables::read_context::ReadContext;
 use crate::tables::tracking;
-use crate::variables::Context;
-use crate::{Error, Limits, statement, variables};
+use crate::{Error, Limits, statement};
 
 /// The size limit of a statement that is tokenized in the request handler.
 const INLINE_STATEMENT_BYTES_MAX: usize = 1024;
@@ -260,7 +261,7 @@ impl Engine {
         if let Some((name, of_view)) = &select.if_view
             && let Some(definition) = view.state.view(name)
         {
-            view.may_see_view(definition)?;
+            view.may_see_view(definition).map_err(Error::denied)?;
             select = of_view;
         }
         let session = self.planner.session(Arc::clone(&view), memory)?;

@@ -4,9 +4,9 @@
 //!
 //! A statement goes through two steps:
 //!
-//! 1. [`Engine::prepare`] tokenizes the text (`syntax`) and classifies it ([`statement`]) as a read, a session change,
+//! 1. [`Engine::prepare`] tokenizes the text and classifies it ([`statement`]) as a read, a session change,
 //!    a KILL, or a configuration or catalog change, or rejects it. SHOW and DESC become SELECTs over
-//!    `information_schema`, and `mysql` maps MySQL's operators and functions onto DataFusion's. Statements that differ
+//!    `information_schema`, and `unum_dialect` maps MySQL's operators and functions onto DataFusion's. Statements that differ
 //!    only in their literals have the same fingerprint and share an entry in the plan cache (`plan`).
 //! 2. [`Engine::execute`] plans a read against a [`ReadContext`]: the snapshot plus replica-local information (the replica's
 //!    name, the cluster members, running queries). The plan streams record batches under memory, row and byte limits
@@ -22,24 +22,17 @@
 pub mod analysis;
 mod analyzer;
 mod engine;
-mod error;
-mod error_messages;
 mod exec;
 mod hints;
 mod history;
-mod limits;
-mod mysql;
 mod opaque;
 pub mod optimizer;
 mod plan;
 mod prepared;
 pub mod rules;
 pub mod statement;
-mod suggest;
-mod syntax;
 pub mod tables;
 pub mod values;
-mod variables;
 pub mod watch;
 
 /// Maintenance of the stored counter increases that history queries read.
@@ -50,12 +43,10 @@ pub mod increases {
 }
 
 pub use engine::{CachedLookup, Engine, LookupEligibility, LookupOutcome, Request};
-pub use error::{Error, ErrorKind, Named};
 pub use exec::execution::{Execution, ResultHead, RowStream, Rows};
 pub use exec::memory::QueryMemory;
 pub use exec::shared_memory::SharedMemory;
-pub use limits::Limits;
-pub use mysql::{running, warnings};
+pub use history::history_error;
 pub use optimizer::workarounds::disable_workaround;
 pub use plan::local_times::LOCAL_TIME;
 pub use plan::origins::{Origin, Origins};
@@ -63,20 +54,23 @@ pub use prepared::{Action, Prepared, Read};
 pub use statement::{
     Command, KillSession, NewView, StatementText, ViewChange, configure, heads, transaction, with_values, would_change,
 };
-pub use suggest::nearest;
-pub use syntax::Digest;
-pub use syntax::integer_parameters::integer_parameters;
-pub use syntax::modes::{has_no_escapes, plain};
-pub use syntax::names::{self, current_schema};
-pub use syntax::script::{Bound, parameters, statements, with_literals};
 pub use tables::information_schema::pushed::instance;
 pub use tables::information_schema::pushed_audit_log::writes_audit_entries;
 pub use tables::lookup::SmallRows;
 pub use tables::overdue::OverdueNodes;
 pub use tables::read_context::{AlarmRow, Coverage, Live, ReadContext, ReplicaRow};
-pub use tables::reader::Reader;
+pub use tables::reader::{Reader, active_roles};
 pub use tables::registry::SYSTEM_TABLES;
-pub use variables::{
+pub use unum_dialect::Limits;
+pub use unum_dialect::suggest::nearest;
+pub use unum_dialect::syntax::Digest;
+pub use unum_dialect::syntax::integer_parameters::integer_parameters;
+pub use unum_dialect::syntax::modes::{has_no_escapes, plain};
+pub use unum_dialect::syntax::names::{self, current_schema};
+pub use unum_dialect::syntax::script::{Bound, parameters, statements, with_literals};
+pub use unum_dialect::variables::{
     ACTIVE_ROLES, AUTOCOMMIT, CONSISTENCY, IN_TRANSACTION, MAX_EXECUTION_TIME, READ_ONLY, SNAPSHOT_REVISION, WAIT_S,
-    WAIT_TIMEOUT, active_roles, version,
+    WAIT_TIMEOUT, version,
 };
+pub use unum_dialect::{Error, ErrorKind, Named};
+pub use unum_dialect::{running, warnings};

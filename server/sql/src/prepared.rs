@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use datafusion::common::ScalarValue;
 use unum_catalog::change::CatalogChange;
+use unum_dialect::syntax::{Digest, Tokens};
 use unum_proto::model::Value;
 
 use crate::plan::{Found, Plan};
 use crate::statement::{Command, ResultKind, Select, Statement, StatementText};
-use crate::syntax::{Digest, Tokens};
 
 /// A prepared statement.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! Row-wise access to result values, for protocols that do not send Arrow.
 
 use arrow::array::{ArrayRef, RecordBatch};
+use unum_dialect::columns;
+pub use unum_dialect::columns::{Column, canonical};
+pub use unum_dialect::types::Type;
+pub use unum_dialect::value::Value;
 
 use crate::Error;
-use crate::mysql::columns;
-pub use crate::mysql::columns::{Column, canonical};
-pub use crate::mysql::types::Type;
-pub use crate::mysql::value::Value;
 
 /// A record batch converted for row-by-row access.
 #[derive(Debug)]

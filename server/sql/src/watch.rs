@@ -8,12 +8,12 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReser
 use sqlparser::ast::{TableFactor, Visitor};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
+use unum_dialect::syntax::names::{HISTORY, last_part, schema_of};
+use unum_dialect::syntax::visit::Visit;
+use unum_dialect::syntax::{Tokens, as_of};
 use unum_proto::model::SqlSession;
 
 use crate::history::signatures;
-use crate::syntax::names::{HISTORY, last_part, schema_of};
-use crate::syntax::visit::Visit;
-use crate::syntax::{Tokens, as_of};
 use crate::tables::stored_views::has_as_of;
 use crate::{Digest, Error, QueryMemory, Read, ReadContext};
 

@@ -70,7 +70,7 @@ const ALLOWED: &[&str] = &[
     "client/sdk/src/transport/status.rs",
     "client/src/bin/unum/history.rs",
     "proto/src/syntax_error.rs",
-    "server/sql/src/error_messages.rs",
+    "server/dialect/src/error_messages.rs",
     "server/sql/src/hints/statement.rs",
     "server/sql/src/plan/errors.rs",
     "server/src/config/file.rs",

@@ -32,7 +32,7 @@ impl Queries<'_> {
     ) -> Result<Diagnosis, Error> {
         unum_report::diagnose_selected(self, request, since, examines, self.screening).await.map_err(
             |error| match error {
-                unum_sdk::Error::NotPermitted(why) => unum_catalog::rbac::Denied(why).into(),
+                unum_sdk::Error::NotPermitted(why) => unum_sql::Error::Denied(why),
                 unum_sdk::Error::Refused(why) => Error::Invalid(why),
                 other => Error::Invalid(other.to_string()),
             },

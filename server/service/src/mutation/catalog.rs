@@ -53,7 +53,7 @@ pub(crate) async fn start(
         author.mark_already_committed();
         return Ok(Start::Made(state));
     }
-    author.asker.rights(&state, &author.roles()).and_then(|rights| permit(&rights)).map_err(unum_sql::Error::from)?;
+    author.asker.rights(&state, &author.roles()).and_then(|rights| permit(&rights)).map_err(unum_sql::Error::denied)?;
     Ok(Start::New(state))
 }
 
@@ -104,7 +104,7 @@ async fn attempts(
     for _ in 0..TRIES_MAX {
         let state = author.group.read_barrier(author.deadline).await?;
         let proposal = proposal().by(&author.asker.who, &author.roles());
-        match state.draft(&proposal).map_err(unum_sql::Error::from)?.1 {
+        match state.draft(&proposal).map_err(unum_sql::Error::denied)?.1 {
             Ok(Changed::Before) => {
                 author.mark_already_committed();
                 return Ok(state);

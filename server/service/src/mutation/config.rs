@@ -80,7 +80,7 @@ async fn attempts(
         }
         let (proposal, mut warnings) = proposal(author, configure, &change_key, &state, reader).await?;
         let proposal = proposal.by(&author.asker.who, &author.roles());
-        let (draft, drafted) = state.draft(&proposal).map_err(unum_sql::Error::from)?;
+        let (draft, drafted) = state.draft(&proposal).map_err(unum_sql::Error::denied)?;
         let drafted = match drafted {
             Ok(done) => done,
             Err(ConfigRefusal::Refused(why)) if matches!(configure.what, ConfigOperation::Rollback(_)) => {
@@ -175,7 +175,7 @@ async fn proposal(
         ConfigOperation::Cancel(change) => return step(*change, ConfigStep::Cancel),
         ConfigOperation::Rollback(of) => (ConfigIntent::Rollback { of: *of }, Vec::new()),
         ConfigOperation::Set { chosen, assignments } => {
-            let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::from)?;
+            let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::denied)?;
             let (assignments, mut warnings) = chosen_assignments((state, &rights), chosen, assignments)?;
             if matches!(chosen, NodeSelector::Node(_)) {
                 warnings.extend(inheritance_warning(author.group, state, &assignments));
@@ -308,7 +308,7 @@ fn permit(rights: &Rights, chosen: &NodeSelector) -> Result<(), Error> {
         NodeSelector::Node(_) => Scope::All,
     };
     let denied = rights.need(&Privilege::Config(scope), "configure these nodes");
-    denied.map_err(|denied| unum_sql::Error::from(denied).into())
+    denied.map_err(|denied| unum_sql::Error::denied(denied).into())
 }
 
 /// Builds the assignments of `SET CONFIG`: for each key, the selected nodes that have it.

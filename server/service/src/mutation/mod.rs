@@ -37,7 +37,7 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use unum_catalog::Proposal;
-use unum_catalog::rbac::{ActiveRoles, Denied};
+use unum_catalog::rbac::ActiveRoles;
 use unum_common::clock;
 use unum_common::text::hex;
 use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;
@@ -132,7 +132,7 @@ impl Author<'_> {
             }
             Ok(Err(ProposeError::Denied(denied))) => {
                 self.tries.attempt_was_refused();
-                Err(unum_sql::Error::from(denied).into())
+                Err(unum_sql::Error::denied(denied).into())
             }
             Ok(Err(error)) => {
                 let _ = self.tries.unanswered.set(error.to_string());
@@ -179,7 +179,7 @@ impl<'a> AttemptLog<'a> {
             }
             // Append the remedy here, because the state machine's error text is persisted and cannot change.
             (Error::Sql(unum_sql::Error::Denied(denied)), None) => {
-                unum_sql::Error::from(Denied(format!("{denied}; ask an administrator to run the statement"))).into()
+                unum_sql::Error::Denied(format!("{denied}; ask an administrator to run the statement")).into()
             }
             (error, _) => error,
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use unum_catalog::config::rollout::{encode_proposal, is_active};
 use unum_catalog::pushed_rows::rows;
-use unum_catalog::rbac::{Denied, TableVisibility};
+use unum_catalog::rbac::TableVisibility;
 use unum_catalog::rules::is_visible;
 use unum_catalog::{Command, Proposal, State};
 use unum_common::clock;
@@ -82,7 +82,7 @@ impl Plan {
         let start = Kind::StartRollout(StartRollout { proposal: encode_proposal(proposal), ..self.0 });
         let (revision, state) = if is_dry_run {
             let start = Proposal::stored_change(clock::now_us(), key.clone(), start);
-            let (draft, outcome) = state.draft(&start).map_err(unum_sql::Error::from)?;
+            let (draft, outcome) = state.draft(&start).map_err(unum_sql::Error::denied)?;
             outcome.or_else(refused)?;
             (state.revision, Arc::new(draft))
         } else {
@@ -112,13 +112,13 @@ fn check_evidence(
              or use CANARY"
         ));
     }
-    let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::from)?;
+    let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::denied)?;
     let is_published = |table: &str| nodes.iter().any(|node| rows(state, node, table, []).next().is_some());
     if let Some(table) =
         TABLES.into_iter().find(|table| rights.seen(table) != TableVisibility::All && is_published(table))
     {
         let denied = rights.unseen(table, &format!("cluster_{table}"));
-        return Err(unum_sql::Error::from(Denied(format!("the rollout's guard cannot run: {denied}"))).into());
+        return Err(unum_sql::Error::Denied(format!("the rollout's guard cannot run: {denied}")).into());
     }
     for name in &clause.guards {
         let rule = state.rules().rule(name).filter(|rule| !rule.is_disabled).and_then(|rule| rule.definition.as_ref());
@@ -161,7 +161,7 @@ pub(super) async fn step(
             Kind::StepRollout(RolloutStep { change, version, action: action.into(), roles, ..Default::default() });
         // Authorize first, because the refusals describe the rollout.
         let proposal = Proposal::stored_change(clock::now_us(), change_key.to_owned(), step.clone());
-        let _ = state.draft(&proposal.by(&author.asker.who, &author.roles())).map_err(unum_sql::Error::from)?;
+        let _ = state.draft(&proposal.by(&author.asker.who, &author.roles())).map_err(unum_sql::Error::denied)?;
         match (action, rollout.state()) {
             _ if state.change_keys.revision_of(change_key).is_some() => {}
             _ if !is_active(rollout) => return refused(format!("rollout {id} has ended; see inspection.rollouts")),

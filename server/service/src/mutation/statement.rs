@@ -118,7 +118,7 @@ impl<T: StatementTask> Mutation<'_, T> {
         state
             .draft(&proposal.by(&self.author.asker.who, &self.author.roles()))
             .map(drop)
-            .map_err(unum_sql::Error::from)?;
+            .map_err(unum_sql::Error::denied)?;
 
         let keeps_value = |node: &&NodeKey| !state.follows_type(node) && state.config_key(node, &key).is_some();
         if let Some(node) = state.nodes.keys().filter(|node| nodes.mean(node)).find(keeps_value) {
@@ -201,7 +201,7 @@ impl<T: StatementTask> Mutation<'_, T> {
             }
             Err(ProposeError::Denied(denied)) => {
                 handle.set_has_not_changed();
-                Err(unum_sql::Error::from(denied).into())
+                Err(unum_sql::Error::denied(denied).into())
             }
             Err(error) => Err(Error::ChangeUnknown(error.to_string())),
         }

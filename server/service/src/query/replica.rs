@@ -112,7 +112,7 @@ impl Replica {
         query_id: QueryId,
     ) -> Result<unum_sql::ReadContext, Error> {
         let rights =
-            requester.rights(&state, &unum_sql::active_roles(&query.session)).map_err(unum_sql::Error::from)?;
+            requester.rights(&state, &unum_sql::active_roles(&query.session)).map_err(unum_sql::Error::denied)?;
         Ok(unum_sql::ReadContext {
             system_tables: unum_sql::SYSTEM_TABLES,
             state,

@@ -6,13 +6,13 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use tokio::sync::OnceCell;
 use unum_catalog::columnar;
+use unum_dialect::value::Value;
+use unum_dialect::warnings;
 use unum_proto::model::{Diagnostic, DiagnosticCode, Row, ValueRef};
 
 use super::{Analysis, Analyzer, Caller, Subject};
 use crate::history::samples::{self, Point};
 use crate::history::{signatures, time};
-use crate::mysql::value::Value;
-use crate::mysql::warnings;
 use crate::tables::read_context::{ReadContext, SystemTable};
 use crate::{Error, QueryMemory};
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use unum_catalog::State;
 use unum_catalog::rules::{INCIDENT_RULE, Rules, is_visible};
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::stored::{Finding, IncidentDetails, Severity};
 
 use crate::QueryMemory;
 use crate::history::samples;
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::past::Past;
 use crate::tables::read_context::ReadContext;
 

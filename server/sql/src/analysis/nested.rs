@@ -5,15 +5,15 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use unum_dialect::syntax::Tokens;
+use unum_dialect::{running, warnings};
 use unum_proto::model::Diagnostic;
 use unum_proto::schemas::current::{MEMORY_CONSUMERS, SOURCE_PROBLEMS, TABLE_DEFINITIONS};
 
 use super::Caller;
-use crate::mysql::{running, warnings};
 use crate::plan::{Planner, plan};
 use crate::rules::Inputs;
 use crate::statement::{self, Statement};
-use crate::syntax::Tokens;
 use crate::{Engine, Error, Execution, Rows};
 
 /// The rows of a query, and its own warnings.

@@ -8,12 +8,12 @@ use sqlparser::ast::{
     Expr, Ident, ObjectName, ObjectNamePart, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, TableAlias,
     TableFactor, VisitorMut,
 };
+use unum_dialect::error_messages::RENAMED;
+use unum_dialect::json_table::column_names;
+use unum_dialect::syntax::visit::VisitMut;
 
 use super::Catalog;
 use super::walk::{alias_of, lower};
-use crate::error_messages::RENAMED;
-use crate::mysql::json_table::column_names;
-use crate::syntax::visit::VisitMut;
 
 /// Renames all tables if any of them has the same name as a column.
 pub(super) fn rename(query: &mut Query, catalog: &Catalog<'_>) {

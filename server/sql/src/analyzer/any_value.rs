@@ -3,13 +3,13 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{Expr, OrderBy, Query, SetExpr, VisitorMut};
+use unum_dialect::call_rewrites::ANY_VALUE;
+use unum_dialect::expr::{call, plain_args};
+use unum_dialect::syntax::visit::VisitMut;
 
 use super::Catalog;
 use super::split::walk_results;
 use super::walk::{Step, contains, function_name, group_keys, walk};
-use crate::mysql::call_rewrites::ANY_VALUE;
-use crate::mysql::expr::{call, plain_args};
-use crate::syntax::visit::VisitMut;
 
 pub(super) fn resolve(query: &mut Query, catalog: &Catalog<'_>) {
     let _: ControlFlow<()> = query.visit(&mut Aggregations(catalog));

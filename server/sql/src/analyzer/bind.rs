@@ -17,6 +17,11 @@ use sqlparser::ast::{
     Distinct, Expr, GroupByExpr, GroupByWithModifier, Ident, ObjectName, OrderByExpr, Query, Select, SelectItem,
     SelectItemQualifiedWildcardKind, SetExpr, VisitorMut, WildcardAdditionalOptions,
 };
+use unum_dialect::error_messages::RENAMED;
+use unum_dialect::expr::{null, number, object_name, operator};
+use unum_dialect::operator::Operator;
+use unum_dialect::query_rewrites::select::name;
+use unum_dialect::syntax::visit::{VisitMut, visit_expressions};
 
 use super::scope::{Column, Found, Output, Scope, renamed};
 use super::walk::{
@@ -24,12 +29,7 @@ use super::walk::{
     position, sort_keys, walk,
 };
 use super::{Catalog, Columns};
-use crate::error_messages::RENAMED;
-use crate::mysql::expr::{null, number, object_name, operator};
-use crate::mysql::operator::Operator;
-use crate::mysql::query_rewrites::select::name;
 use crate::statement::ColumnNames;
-use crate::syntax::visit::{VisitMut, visit_expressions};
 use crate::{Error, ErrorKind, Named};
 
 /// The maximum number of expression nodes that alias expansion may produce in one statement.

@@ -10,14 +10,14 @@ use sqlparser::ast::{
     Cte, Expr, GroupByExpr, JoinConstraint, JoinOperator, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
     SetExpr, TableFactor, TableWithJoins, Visitor,
 };
+use unum_dialect::expr::{plain_args, text};
+use unum_dialect::functions::collation::COLLATE;
+use unum_dialect::operator::{Binary, Operator};
+use unum_dialect::syntax::visit::{Visit, visit_expressions};
 
 use super::Catalog;
 use super::grouping::is_volatile;
 use super::walk::{alias_of, function_name, is_window, item_expr, item_name, lower, own_tables};
-use crate::mysql::expr::{plain_args, text};
-use crate::mysql::functions::collation::COLLATE;
-use crate::mysql::operator::{Binary, Operator};
-use crate::syntax::visit::{Visit, visit_expressions};
 
 /// The maximum number of SELECTs that one search examines. Further derived tables determine nothing.
 const SELECTS_MAX: usize = 16;

@@ -4,10 +4,10 @@ use sqlparser::ast::{
     DuplicateTreatment, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, SelectItem,
     SelectItemQualifiedWildcardKind, WildcardAdditionalOptions,
 };
+use unum_dialect::expr::{object_name, row_text};
 
 use super::bind::Binder;
 use crate::Error;
-use crate::mysql::expr::{object_name, row_text};
 
 impl Binder<'_> {
     /// Replaces the wildcard of such a call with one value per row. Other expressions are unchanged.

@@ -5,17 +5,17 @@
 use sqlparser::ast::{
     Expr, Join, JoinConstraint, JoinOperator, ObjectName, TableAlias, TableFactor, TableWithJoins, Value,
 };
+use unum_dialect::error_messages::RENAMED;
+use unum_dialect::expr;
+use unum_dialect::json_table::column_names;
+use unum_dialect::operator::{Binary, Operator};
+use unum_dialect::query_rewrites::select::name;
 
 use super::Columns;
 use super::bind::Binder;
 use super::scope::{Column, Scope, Table, qualified, renamed};
 use super::walk::{alias_of, lower};
 use crate::Error;
-use crate::error_messages::RENAMED;
-use crate::mysql::expr;
-use crate::mysql::json_table::column_names;
-use crate::mysql::operator::{Binary, Operator};
-use crate::mysql::query_rewrites::select::name;
 
 /// The name of a derived table that has no alias.
 const UNNAMED: &str = "derived";

@@ -5,6 +5,10 @@ use sqlparser::ast::{
     Cte, Expr, GroupByExpr, GroupByWithModifier, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Select, SelectItem,
     SetExpr, TableFactor,
 };
+use unum_dialect::error_messages::ungrouped;
+use unum_dialect::expr::{call, condition, joined, number, operate};
+use unum_dialect::operator::{Binary, Operator};
+use unum_dialect::query_rewrites::select::call_star;
 
 use super::Catalog;
 use super::dependencies::{Determined, plain_keys};
@@ -14,10 +18,6 @@ use super::walk::{
     Step, column_name, contains, declared_tables, function_name, group_keys, is_column_of, is_window, item_expr,
     own_tables, walk,
 };
-use crate::error_messages::ungrouped;
-use crate::mysql::expr::{call, condition, joined, number, operate};
-use crate::mysql::operator::{Binary, Operator};
-use crate::mysql::query_rewrites::select::call_star;
 use crate::{Error, ErrorKind};
 
 /// Whether `expr` is a call whose result or effect differs when it is evaluated twice.

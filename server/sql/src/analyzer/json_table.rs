@@ -9,11 +9,10 @@ use sqlparser::ast::{
     Join, JoinConstraint, JoinOperator, ObjectName, Query, Select, SelectItem, SelectItemQualifiedWildcardKind,
     SetExpr, TableAlias, TableFactor, TableWithJoins, VisitorMut, WildcardAdditionalOptions,
 };
-
-use crate::mysql::expr::{call, constraint, null, number, operator};
-use crate::mysql::operator::Operator;
-use crate::mysql::query_rewrites::select::{empty_select, query_of, select_from};
-use crate::syntax::visit::VisitMut;
+use unum_dialect::expr::{call, constraint, null, number, operator};
+use unum_dialect::operator::Operator;
+use unum_dialect::query_rewrites::select::{empty_select, query_of, select_from};
+use unum_dialect::syntax::visit::VisitMut;
 
 /// The function that holds the document.
 pub(crate) const DOCUMENT: &str = "#json_table";

@@ -24,10 +24,10 @@ use std::ops::ControlFlow;
 
 pub(crate) use json_table::DOCUMENT;
 use sqlparser::ast::{Cte, Expr, ObjectName, OrderBy, Query, SetExpr, Statement as Ast, VisitorMut};
+use unum_dialect::syntax::visit::VisitMut;
 
 use crate::Error;
 use crate::statement::ColumnNames;
-use crate::syntax::visit::VisitMut;
 
 /// The lowercase column names of a table, each with whether the catalog adds it (a provenance column).
 pub(crate) type Columns = Vec<(String, bool)>;

@@ -4,6 +4,9 @@
 //! when a result column has the name of an added one, as in `SELECT LEFT(q, 2) AS q … ORDER BY LENGTH(t.q)`.
 
 use sqlparser::ast::{Distinct, Expr, OrderBy, OrderByExpr, Select, SelectItem, SetExpr, WindowType};
+use unum_dialect::error_messages::SORT_KEY_NOT_SELECTED;
+use unum_dialect::expr::number;
+use unum_dialect::query_rewrites::select::{QUERY, column_name, empty_select, name, query_of, select_from};
 
 use super::Catalog;
 use super::scope::qualified;
@@ -11,9 +14,6 @@ use super::split::keep_names;
 use super::walk::{
     self, Step, group_keys, is_column_of, is_window, item_expr, item_name, lower, own_tables, position, sort_keys, walk,
 };
-use crate::error_messages::SORT_KEY_NOT_SELECTED;
-use crate::mysql::expr::number;
-use crate::mysql::query_rewrites::select::{QUERY, column_name, empty_select, name, query_of, select_from};
 use crate::{Error, ErrorKind};
 
 /// Rewrites the ORDER BY clause of one SELECT.

@@ -3,14 +3,14 @@
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{BinaryOperator, Expr, Query, SelectItem, SetExpr, Value, Visitor};
+use unum_dialect::binary::compared;
+use unum_dialect::expr::{call, null, operate, operator};
+use unum_dialect::operator::{Binary, Operator};
+use unum_dialect::query_rewrites::select::{QUERY, call_star, column_name, name, query_of, select_from};
+use unum_dialect::syntax::visit::{Visit, visit_expressions_mut};
 
 use super::walk::flow;
 use crate::Error;
-use crate::mysql::binary::compared;
-use crate::mysql::expr::{call, null, operate, operator};
-use crate::mysql::operator::{Binary, Operator};
-use crate::mysql::query_rewrites::select::{QUERY, call_star, column_name, name, query_of, select_from};
-use crate::syntax::visit::{Visit, visit_expressions_mut};
 
 /// How a value is compared with the rows of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,10 +6,10 @@ use sqlparser::ast::{
     Cte, ObjectName, Query, Select, SelectItem, SetExpr, TableFactor, TableWithJoins, Visitor, VisitorMut,
     WildcardAdditionalOptions, With,
 };
+use unum_dialect::query_rewrites::select::{empty_select, query_of};
+use unum_dialect::syntax::visit::{Visit, VisitMut};
 
 use super::walk::lower;
-use crate::mysql::query_rewrites::select::{empty_select, query_of};
-use crate::syntax::visit::{Visit, VisitMut};
 
 pub(super) fn rewrite(query: &mut Query) {
     let _: ControlFlow<()> = query.visit(&mut Limits);

@@ -1,10 +1,10 @@
 //! The names that are visible in one SELECT.
 
 use sqlparser::ast::{Expr, Ident, TableAlias};
+use unum_dialect::query_rewrites::select::name;
 
 use super::Columns;
 use super::walk::{column_name, lower};
-use crate::mysql::query_rewrites::select::name;
 
 /// A column of a table or a join.
 #[derive(Debug, Clone)]

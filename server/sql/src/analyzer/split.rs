@@ -1,12 +1,12 @@
 //! Splits a SELECT in two: a derived table that computes some of its expressions, and a query over that table.
 
 use sqlparser::ast::{Expr, OrderBy, Select, SelectItem, SetExpr, TableFactor};
+use unum_dialect::expr::{null, number};
+use unum_dialect::query_rewrites::select::{empty_select, name, query_of, select_from};
 
 use super::scope::qualified;
 use super::walk::{Step, item_expr, item_name, lower, sort_keys, walk};
 use crate::Error;
-use crate::mysql::expr::{null, number};
-use crate::mysql::query_rewrites::select::{empty_select, name, query_of, select_from};
 
 /// The derived table under construction.
 #[derive(Debug)]

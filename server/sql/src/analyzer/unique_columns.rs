@@ -7,12 +7,12 @@ use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{Expr, Ident, Query, SelectItem, SetExpr, TableFactor, VisitorMut};
+use unum_dialect::error_messages::RENAMED;
+use unum_dialect::query_rewrites::select::{column_name, name};
+use unum_dialect::syntax::visit::VisitMut;
 
 use super::walk::{Step, item_expr, item_name, lower, sort_keys, walk};
-use crate::error_messages::RENAMED;
-use crate::mysql::query_rewrites::select::{column_name, name};
 use crate::statement::ColumnNames;
-use crate::syntax::visit::VisitMut;
 
 /// The new aliases of renamed columns, by their lowercase original names.
 type Renamed = HashMap<String, Ident>;

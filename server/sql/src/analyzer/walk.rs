@@ -6,9 +6,9 @@ use sqlparser::ast::{
     Expr, GroupByExpr, Ident, OrderBy, OrderByExpr, OrderByKind, Query, Select, SelectItem, TableFactor, Value,
     ValueWithSpan, Visitor, VisitorMut,
 };
+use unum_dialect::syntax::visit::{Visit, VisitMut};
 
 use crate::Error;
-use crate::syntax::visit::{Visit, VisitMut};
 
 /// Whether a walk continues into the operands of an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,6 +16,7 @@ use unum_history::{Budget, Refused};
 
 use super::shared_memory::{Account, SharedMemory};
 use crate::Error;
+use crate::history::history_error;
 
 /// Number of top memory consumers listed in an out-of-memory error.
 const CONSUMERS_NAMED: NonZeroUsize = NonZeroUsize::new(3).unwrap();
@@ -70,7 +71,7 @@ impl QueryMemory {
     pub(crate) fn explain(&self, error: DataFusionError) -> Error {
         let is_exhausted = matches!(error.find_root(), DataFusionError::ResourcesExhausted(_));
         let refused = self.refused.lock().clone().filter(|_| is_exhausted);
-        refused.map_or_else(|| Error::from(error), Error::from)
+        refused.map_or_else(|| Error::from(error), history_error)
     }
 
     /// The highest number of bytes reserved at once.

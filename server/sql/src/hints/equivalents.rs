@@ -129,9 +129,10 @@ pub(super) const FUNCTIONS: Equivalents = &[
 
 #[cfg(test)]
 mod tests {
+    use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+
     use super::*;
     use crate::SYSTEM_TABLES;
-    use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
     use crate::tables::information_schema::pushed::is_documented;
 
     #[test]

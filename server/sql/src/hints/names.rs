@@ -2,15 +2,18 @@
 
 use datafusion::common::Column;
 use unum_catalog::rbac::AUDIT_TABLE;
+use unum_dialect::error_messages::RENAMED;
+use unum_dialect::suggest;
+use unum_dialect::syntax::names::{
+    ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema, unknown_schema,
+};
 use unum_proto::model::CLUSTER_PREFIX;
 use unum_proto::schemas;
 
 use super::equivalents::{self, COLUMNS, FUNCTIONS, TABLES};
-use crate::error_messages::RENAMED;
 use crate::history::signatures;
-use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema, unknown_schema};
 use crate::tables::information_schema::pushed;
-use crate::{Error, Named, ReadContext, SYSTEM_TABLES, suggest};
+use crate::{Error, Named, ReadContext, SYSTEM_TABLES};
 
 /// The maximum number of characters of a name to compare. Truncating longer names bounds the cost of a comparison.
 const NAME_CHARS_MAX: usize = 64;

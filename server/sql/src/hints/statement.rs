@@ -197,8 +197,9 @@ fn misspelled(words: &Words) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use unum_dialect::syntax::Tokens;
+
     use super::*;
-    use crate::syntax::Tokens;
 
     #[test]
     fn any_syntax_error_gets_a_remedy_without_literals() {

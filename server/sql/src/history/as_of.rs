@@ -11,14 +11,15 @@ use datafusion::execution::memory_pool::MemoryReservation;
 use unum_catalog::history::Sample;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Provenance, Record, RecordKey, Snapshot, State};
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
+use unum_dialect::warnings;
 use unum_history::{Reservation, ScanRequest, Store};
 use unum_proto::model::{Diagnostic, DiagnosticCode, TableName};
 
 use super::files;
 use super::samples::{self, Point};
 use crate::exec::shared_memory::Account;
-use crate::mysql::warnings;
-use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
+use crate::history::history_error;
 use crate::tables::past::Past;
 use crate::tables::read_context::{ReadContext, Reads};
 use crate::tables::schema_drift;
@@ -118,7 +119,8 @@ fn load(
 ) -> Result<(State, Reservation), Error> {
     let mut memory = account.reservation();
     let loaded: Vec<TableName> = needed.loaded.iter().cloned().collect();
-    let mut records = store.records(sample.into(), &loaded, &None, view.limits.memory_bytes, &mut memory)?;
+    let mut records =
+        store.records(sample.into(), &loaded, &None, view.limits.memory_bytes, &mut memory).map_err(history_error)?;
     for table in &needed.streamed {
         let version = view.state.history().schema_at(table, sample.id);
         records.extend(
@@ -127,8 +129,8 @@ fn load(
         let mut request = ScanRequest::new(table.clone(), vec![sample.into()]);
         request.with_rows = false;
         request.budget = Some(Arc::clone(account) as _);
-        for item in store.scan(request)? {
-            let item = item?;
+        for item in store.scan(request).map_err(history_error)? {
+            let item = item.map_err(history_error)?;
             for reading in &item.readings {
                 let Provenance { collected_at_us, received_at_us, revision } = reading.came;
                 let snapshot = Snapshot { rows: Default::default(), collected_at_us, received_at_us, revision };

@@ -10,23 +10,8 @@ use unum_proto::model::{NodeKey, TableName};
 
 use crate::Error;
 use crate::exec::shared_memory::Account;
+use crate::history::history_error;
 use crate::tables::read_context::ReadContext;
-
-impl From<unum_history::Error> for Error {
-    fn from(error: unum_history::Error) -> Self {
-        match error {
-            unum_history::Error::TooLarge { .. } => Self::TooLarge(format!(
-                "the query needs more memory than sql.query_memory_bytes_max allows; use a shorter range, or raise \
-                 the limit: {error}"
-            )),
-            unum_history::Error::Refused(refused) => refused.into(),
-            unum_history::Error::NotStored { .. } => Self::Invalid(error.to_string()),
-            unum_history::Error::Invalid(_) => Self::Internal(error.to_string()),
-            // Report the error as retryable, because another replica has its own copy of the file.
-            _ => Self::unavailable(&error.to_string()),
-        }
-    }
-}
 
 /// The replica's store, once the samples that it is still writing are on disk.
 pub(super) async fn store(view: &ReadContext, samples: &[Sample]) -> Result<Store, Error> {
@@ -62,12 +47,12 @@ pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
     if account.reads_files_inline() {
-        account.check_running()?;
+        account.check_running().map_err(history_error)?;
         return Ok(work());
     }
     let (permits, account) = (account.file_reads(), Arc::clone(account));
     let run = move |permit: OwnedSemaphorePermit| async move {
-        account.check_running()?;
+        account.check_running().map_err(history_error)?;
         let work = move || {
             let _permit = permit;
             work()
@@ -89,7 +74,7 @@ fn failed(error: impl std::fmt::Display) -> Error {
 pub(super) async fn next(account: &Arc<Account>, scan: &mut Option<Scan>) -> Result<Option<NodeHistory>, Error> {
     let Some(mut running) = scan.take() else { return Ok(None) };
     let (item, running) = blocking(account, move || (running.next(), running)).await?;
-    let item = item.transpose()?;
+    let item = item.transpose().map_err(history_error)?;
     *scan = item.is_some().then_some(running);
     Ok(item)
 }

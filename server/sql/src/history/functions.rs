@@ -6,6 +6,10 @@ use unum_catalog::history::{History, Sample};
 use unum_catalog::producers::MARK_COLUMN;
 use unum_catalog::rbac::Denied;
 use unum_catalog::table_options::{TableOptions, keys_of};
+use unum_dialect::suggest;
+use unum_dialect::syntax::names::cluster_table;
+use unum_dialect::value::Value;
+use unum_dialect::warnings;
 use unum_history::key_of;
 use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::collectors::RUNS;
@@ -22,18 +26,15 @@ use super::table::{self, Function, HistoryTable};
 use super::types::{ALL_IDS, Ids, Stored};
 use super::visible_columns::Columns;
 use super::{lookup, samples, time};
-use crate::mysql::value::Value;
-use crate::mysql::warnings;
-use crate::syntax::names::cluster_table;
 use crate::tables::read_context::ReadContext;
-use crate::{Error, Named, suggest};
+use crate::{Error, Named};
 
 /// Resolves a table name typed by the user. Also returns the error to report for columns that the user may not read.
 fn resolve(view: &ReadContext, typed: &str) -> Result<(TableName, Denied), Error> {
     let granted_as = cluster_table(typed).unwrap_or(typed);
     let denied = view.rights().unseen(granted_as, typed);
     if !lookup::is_visible(view, granted_as) {
-        return Err(denied.into());
+        return Err(Error::denied(denied));
     }
     Ok((lookup::sampled_name(view, granted_as).ok_or_else(|| unknown_table(view, typed))?, denied))
 }
@@ -80,7 +81,7 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
     let near = match meant.as_deref() {
         // Tables of other schemas have no history, so suggest the current table instead.
         Some(own) => HistoryTable::names(view)
-            .find(|sampled| *sampled == crate::names::cluster_table(own).unwrap_or(own))
+            .find(|sampled| *sampled == unum_dialect::syntax::names::cluster_table(own).unwrap_or(own))
             .or(Some(own).filter(|own| own.contains('.'))),
         None => suggest::nearest(name, HistoryTable::names(view)),
     };

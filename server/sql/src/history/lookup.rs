@@ -1,12 +1,12 @@
 //! Finds the sampled tables and columns that a reader may see.
 
 use unum_catalog::rbac::TableVisibility;
+use unum_dialect::syntax::names::cluster_table;
 use unum_proto::model::{CONFIG_TABLE, TableName};
 
 use super::origin::Origin;
 use super::table::{Function, HistoryTable, with_provenance};
 use super::types::{self, ALL_IDS, Ids, Stored};
-use crate::syntax::names::cluster_table;
 use crate::tables::read_context::ReadContext;
 use crate::tables::unum::nodes;
 

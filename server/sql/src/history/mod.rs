@@ -10,6 +10,7 @@ mod changes;
 mod column;
 mod counters;
 mod deltas;
+mod error;
 mod files;
 pub(crate) mod functions;
 pub(crate) mod increases;
@@ -30,4 +31,5 @@ mod types;
 mod versions;
 mod visible_columns;
 
+pub use self::error::history_error;
 pub(crate) use self::table::HistoryTable;

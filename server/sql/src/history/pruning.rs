@@ -12,13 +12,13 @@ use datafusion::physical_expr::{PhysicalExpr, conjunction_opt, split_conjunction
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use unum_catalog::columnar::build;
 use unum_catalog::history::{History, Sample};
+use unum_dialect::warnings;
 use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, NodeKey, ValueRef};
 
 use super::origin::Origin;
 use super::samples::{self, Gap};
 use super::timeline::{Timeline, arrow_failed};
 use crate::Error;
-use crate::mysql::warnings;
 
 type Condition = Option<Arc<dyn PhysicalExpr>>;
 

@@ -8,6 +8,7 @@ use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::physical_expr::PhysicalExpr;
 use unum_catalog::NodeStatus;
 use unum_catalog::history::Sample;
+use unum_dialect::warnings;
 use unum_history::derived::{DerivedFile, DerivedReader};
 use unum_history::{SampleRef, Store};
 use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey};
@@ -19,7 +20,7 @@ use super::pruning::Pruning;
 use super::table::{Function, HistoryTable};
 use crate::Error;
 use crate::exec::shared_memory::Account;
-use crate::mysql::warnings;
+use crate::history::history_error;
 use crate::tables::read_context::ReadContext;
 
 /// The maximum number of nodes listed in one scan's warnings.
@@ -62,9 +63,9 @@ impl Request {
     ) -> Result<Vec<NodeKey>, Error> {
         let (store, name, stored) = (store.clone(), self.table.name.clone(), self.stored(samples));
         let list = move || {
-            let mut nodes = BTreeSet::from_iter(store.nodes(&name, &stored)?);
+            let mut nodes = BTreeSet::from_iter(store.nodes(&name, &stored).map_err(history_error)?);
             for file in summaries {
-                nodes.extend(DerivedReader::open(&store, &file)?.nodes().iter().cloned());
+                nodes.extend(DerivedReader::open(&store, &file).map_err(history_error)?.nodes().iter().cloned());
             }
             Ok::<_, Error>(Vec::from_iter(nodes))
         };

@@ -12,6 +12,7 @@ use unum_proto::model::{NodeKey, TableName, ValueRef};
 use super::files;
 use super::functions::is_stored;
 use crate::Error;
+use crate::history::history_error;
 
 /// The tolerance, in seconds, for detecting a restart from uptimes. An uptime has a resolution of one second, and is
 /// read shortly before the recorded collection time.
@@ -186,8 +187,11 @@ impl Resets {
                 && (sample.id >= first.id || store.has((*sample).into()))
         });
         let samples = files::references(samples);
-        for item in store.scan(ScanRequest { table, samples, columns: marker_columns(), ..request.clone() })? {
-            resets.add(&item?);
+        for item in store
+            .scan(ScanRequest { table, samples, columns: marker_columns(), ..request.clone() })
+            .map_err(history_error)?
+        {
+            resets.add(&item.map_err(history_error)?);
         }
         Ok(resets)
     }
@@ -207,7 +211,7 @@ impl Resets {
         let name = status_table();
         if let Some(table) = state.tables.get(&name).filter(|_| is_stored(state.history(), &name, sample)) {
             for item in scan_state(state, table, sample.id, &marker_columns()) {
-                self.add(&item?);
+                self.add(&item.map_err(history_error)?);
             }
         }
         Ok(())

@@ -2,10 +2,10 @@
 
 use unum_catalog::history::{History, Sample};
 use unum_common::text::timestamp_text;
+use unum_dialect::warnings;
 use unum_proto::model::{Diagnostic, DiagnosticCode};
 
 use crate::Error;
-use crate::mysql::warnings;
 use crate::tables::read_context::ReadContext;
 
 /// The number of sampling intervals for which a sample remains valid.

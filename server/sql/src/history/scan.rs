@@ -36,7 +36,8 @@ async fn start(request: Request) -> Result<Scanner, Error> {
     let samples = match &table.samples {
         Some(samples) => samples.clone(),
         None => {
-            let mut samples = pruning.samples(view.state.history(), crate::variables::time_zone(&view.session))?;
+            let mut samples =
+                pruning.samples(view.state.history(), unum_dialect::variables::time_zone(&view.session))?;
             if pruning.is_open_ended(view.state.history())? {
                 omit_delayed(view, &mut samples, 1);
             }

@@ -1,11 +1,13 @@
 //! Converts the values of `AS OF` clauses and function arguments to points in history.
 
+use unum_dialect::functions::zone::Zone;
+use unum_dialect::value::Value;
+use unum_dialect::variables;
+
 use super::samples::Point;
-use crate::mysql::functions::zone::Zone;
-use crate::mysql::value::Value;
+use crate::Error;
 use crate::statement::history::timestamp;
 use crate::tables::read_context::ReadContext;
-use crate::{Error, variables};
 
 /// Converts a value to a time. Without a UTC offset, the session's time zone applies.
 pub(crate) fn time(view: &ReadContext, value: &Value<'_>) -> Result<Point, Error> {

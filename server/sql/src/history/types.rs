@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
 use unum_catalog::history::{History, Sample};
+use unum_dialect::warnings;
 use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, TableName};
 
 use super::column::ColumnType;
-use crate::mysql::warnings;
 
 /// A range of sample IDs.
 pub(super) type Ids = RangeInclusive<u64>;

@@ -23,6 +23,7 @@ use super::timeline::{Carry, ROW_OVERHEAD_BYTES, RowId, Timeline, arrow_failed};
 use super::{changes, column, files};
 use crate::Error;
 use crate::exec::batches::{BATCHES_IN_FLIGHT, rows_per_batch};
+use crate::history::history_error;
 use crate::tables::unum::nodes;
 
 /// The number of nodes that are read together. Their latest rows stay in memory between blocks.
@@ -122,7 +123,7 @@ impl Scanner {
             let (store, history, request) = (self.store.clone(), view.state.history().clone(), request.clone());
             self.resets = files::blocking(account, move || Resets::read(&store, &history, &request)).await??;
         }
-        self.scan = Some(self.store.scan(request)?);
+        self.scan = Some(self.store.scan(request).map_err(history_error)?);
         Ok(())
     }
 
@@ -145,7 +146,9 @@ impl Scanner {
         let table = Arc::clone(&self.request.table);
         let mut columns: Vec<Option<ArrayRef>> = vec![None; table.stored.len()];
         if is_nodes(&table.name) {
-            let row = |version| Ok(nodes::row(&unum_history::node_of(&item.node, &item.row(version))?));
+            let row = |version| {
+                Ok(nodes::row(&unum_history::node_of(&item.node, &item.row(version)).map_err(history_error)?))
+            };
             let rows = (0..item.versions.len()).map(row).collect::<Result<Vec<Row>, Error>>()?;
             for &column in &self.inputs {
                 let values = rows.iter().map(|row| ValueRef::from(&row[column]));
@@ -205,7 +208,7 @@ impl Scanner {
         if cursor.returned == cursor.events.rows.len() {
             (cursor.events, cursor.returned) = Default::default();
             while cursor.step < cursor.timeline.steps.len() && cursor.events.rows.len() < rows_max {
-                account.check_running()?;
+                account.check_running().map_err(history_error)?;
                 cursor.advance(&table.function);
             }
         }
@@ -214,7 +217,7 @@ impl Scanner {
             return Ok(None);
         }
         cursor.returned = range.end;
-        cursor.batch_memory.resize(BATCHES_IN_FLIGHT * range.len() * cursor.row_bytes)?;
+        cursor.batch_memory.resize(BATCHES_IN_FLIGHT * range.len() * cursor.row_bytes).map_err(history_error)?;
         let column = |position: &usize| {
             let (origin, column_type) = table.columns[*position];
             cursor.events.column(range.clone(), &cursor.timeline, origin, column_type)

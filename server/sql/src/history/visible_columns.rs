@@ -52,7 +52,7 @@ impl Columns {
     /// The indexes of the columns in `names` that the table has. Fails unless the reader may see them all.
     pub(super) fn existing(&self, names: &[&str]) -> Result<Vec<usize>, Error> {
         match self.hidden.iter().any(|column| names.contains(&column.name.as_str())) {
-            true => Err(Denied(format!("{}, or on its columns {}", self.denied, names.join(", "))).into()),
+            true => Err(Error::Denied(format!("{}, or on its columns {}", self.denied, names.join(", ")))),
             false => Ok(names.iter().filter_map(|name| self.position(name)).collect()),
         }
     }

@@ -22,8 +22,7 @@ use datafusion::physical_plan::joins::{
     HashJoinExec, HashJoinExecBuilder, NestedLoopJoinExec, NestedLoopJoinExecBuilder,
 };
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
-
-use crate::running::Watch;
+use unum_dialect::running::Watch;
 
 /// The rule that makes joins yield.
 #[derive(Debug)]

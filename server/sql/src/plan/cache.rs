@@ -6,10 +6,10 @@ use std::sync::Arc;
 use datafusion::common::ScalarValue;
 use lru::LruCache;
 use parking_lot::{Mutex, MutexGuard};
+use unum_dialect::syntax::{Digest, Fingerprint};
 
 use super::plan::Plan;
 use crate::statement::PlanKey;
-use crate::syntax::{Digest, Fingerprint};
 
 /// Capacity of the LRU cache, in fingerprints.
 const FINGERPRINTS_MAX: usize = 512;

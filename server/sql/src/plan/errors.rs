@@ -9,13 +9,14 @@ use datafusion::common::{Column, SchemaError};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
 use sqlparser::ast::{Expr, Statement as Ast, Visitor};
+use unum_dialect::call_rewrites;
+use unum_dialect::error_messages::{RENAMED, SORT_KEY_NOT_SELECTED, ungrouped};
+use unum_dialect::suggest;
+use unum_dialect::syntax::dialect::INTERVAL;
+use unum_dialect::syntax::visit::Visit;
 
 use super::positions::{place_of_call, place_of_column};
-use crate::error_messages::{RENAMED, SORT_KEY_NOT_SELECTED, ungrouped};
-use crate::mysql::call_rewrites;
-use crate::syntax::dialect::INTERVAL;
-use crate::syntax::visit::Visit;
-use crate::{Error, ErrorKind, Named, hints, suggest};
+use crate::{Error, ErrorKind, Named, hints};
 
 /// Converts a DataFusion planning error into a user-facing error.
 pub(crate) fn explain(error: DataFusionError, statement: &Ast, session: &SessionState) -> Error {

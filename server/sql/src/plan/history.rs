@@ -16,6 +16,14 @@ use sqlparser::ast::{
     Expr, FunctionArg, FunctionArgExpr, ObjectName, ObjectNamePart, SelectItem, SetExpr, Statement as Ast, TableAlias,
     TableFactor, Visitor, VisitorMut,
 };
+use unum_dialect::columns::{Column, canonical};
+use unum_dialect::query_rewrites::select::{column_name, name};
+use unum_dialect::syntax::as_of::{Unit, clause_of};
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::names::HISTORY;
+use unum_dialect::syntax::visit::{Visit, VisitMut};
+use unum_dialect::value::Value;
+use unum_dialect::{expr, intervals, lower};
 
 use super::resolve::{default_schema, resolve};
 use super::views::Expansion;
@@ -23,15 +31,7 @@ use super::{Planner, plan};
 use crate::exec::memory::account_of;
 use crate::history::samples::Point;
 use crate::history::{as_of, functions, signatures, time};
-use crate::mysql::columns::{Column, canonical};
-use crate::mysql::query_rewrites::select::{column_name, name};
-use crate::mysql::value::Value;
-use crate::mysql::{expr, intervals, lower};
 use crate::statement::{ColumnNames, Select};
-use crate::syntax::as_of::{Unit, clause_of};
-use crate::syntax::cursor::Cursor;
-use crate::syntax::names::HISTORY;
-use crate::syntax::visit::{Visit, VisitMut};
 use crate::tables::information_schema::pushed;
 use crate::tables::past::{Call, Past, TableAsOf};
 use crate::tables::provider::ViewCatalog;

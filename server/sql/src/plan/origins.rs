@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use datafusion::common::{JoinType, TableReference};
 use datafusion::logical_expr::{Distinct, Expr, LogicalPlan};
+use unum_dialect::error_messages::RENAMED;
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 
-use crate::error_messages::RENAMED;
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::shown;
 
 /// The source of a result column. All fields are empty for computed columns.

@@ -14,10 +14,10 @@ use datafusion::logical_expr::expr::{Placeholder, ScalarFunction};
 use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF};
 use datafusion::physical_plan::ExecutionPlan;
 use sqlparser::ast::{Expr as AstExpr, SetExpr, Statement as Ast, Value, ValueWithSpan};
+use unum_dialect::operator::Operator;
+use unum_dialect::syntax::fingerprint::{Fingerprint, Literal};
+use unum_dialect::{expr, rewrite};
 
-use crate::mysql::operator::Operator;
-use crate::mysql::{expr, rewrite};
-use crate::syntax::fingerprint::{Fingerprint, Literal};
 use crate::tables::parameter::{Open, Parameter, is_open, values_of};
 use crate::tables::scan::TableScan;
 

@@ -7,11 +7,11 @@ use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, LogicalPlan, Volatility};
 use datafusion::physical_plan::ExecutionPlan;
+use unum_dialect::syntax::Fingerprint;
 
 use super::apply;
 use super::origins::Origins;
 use crate::statement::ResultKind;
-use crate::syntax::Fingerprint;
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::read_context::{Coverage, ReadContext};

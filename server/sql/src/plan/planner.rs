@@ -16,14 +16,18 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::prelude::SessionConfig;
 use datafusion::sql::parser::Statement as DfStatement;
 use sqlparser::ast::Statement as Ast;
+use unum_dialect::lower::Lowering;
+use unum_dialect::syntax::Fingerprint;
+use unum_dialect::syntax::names::{CATALOG, DEFAULT_SCHEMA, HISTORY, current_schema};
+use unum_dialect::variables;
+use unum_dialect::{lower, registry};
 
 use super::plan::{Plan, batch_rows, calls, is_reusable};
 use super::resolve::{analyzed, named};
 use super::views::Expansion;
 use super::{apply, errors, json_table, local_times, origins, parameterize, views, widened};
+use crate::Error;
 use crate::exec::memory::QueryMemory;
-use crate::mysql::lower::Lowering;
-use crate::mysql::{lower, registry};
 use crate::opaque::Opaque;
 use crate::optimizer::cooperative_joins;
 use crate::optimizer::cooperative_joins::CooperativeJoins;
@@ -35,13 +39,10 @@ use crate::optimizer::workarounds::{
     filter_projection, global_aggregate_filter, group_keys, is_enabled, window_monotonicity,
 };
 use crate::statement::{PlanKey, Select};
-use crate::syntax::Fingerprint;
-use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, HISTORY, current_schema};
 use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::provider::ViewCatalog;
 use crate::tables::read_context::ReadContext;
-use crate::{Error, variables};
 
 /// Builds plans and their execution contexts.
 #[derive(Debug)]

@@ -8,9 +8,8 @@ use std::ops::ControlFlow;
 use datafusion::common::Column;
 use sqlparser::ast::{Expr, Ident, Query, Select, Statement as Ast, TableFactor, Visitor};
 use sqlparser::tokenizer::Location;
-
-use crate::error_messages::RENAMED;
-use crate::syntax::visit::{Visit, visit_expressions};
+use unum_dialect::error_messages::RENAMED;
+use unum_dialect::syntax::visit::{Visit, visit_expressions};
 
 /// A position as ` at line 1, column 8`, or an empty string.
 fn place(at: Option<Location>) -> String {

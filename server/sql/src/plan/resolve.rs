@@ -8,12 +8,12 @@ use datafusion::common::TableReference;
 use datafusion::execution::SessionState;
 use sqlparser::ast::ObjectName;
 use sqlparser::ast::Statement as Ast;
+use unum_dialect::error_messages::RENAMED;
+use unum_dialect::syntax::names::{ALL_SCHEMAS, CATALOG, HISTORY};
 
 use super::local_times;
 use crate::analyzer::Catalog;
-use crate::error_messages::RENAMED;
 use crate::statement::{ColumnNames, Select};
-use crate::syntax::names::{ALL_SCHEMAS, CATALOG, HISTORY};
 use crate::tables::read_context::{ReadContext, SHOWN_AS};
 use crate::tables::scan::ViewTable;
 use crate::{Error, analyzer, hints, history};
@@ -38,7 +38,7 @@ pub(super) fn check_reads(view: &Arc<ReadContext>, schema: &str, references: &[T
     for reference in references {
         let (schema, table) = resolve(reference, schema)?;
         let (view, table) = view.locate(schema, table);
-        view.may_read(schema, table)?;
+        view.may_read(schema, table).map_err(Error::denied)?;
         if !view.has_table(schema, table) {
             if schema == HISTORY {
                 return Err(history::functions::unknown_table(view, table));

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use lru::LruCache;
 use parking_lot::{Mutex, MutexGuard};
+use unum_dialect::syntax::{Fingerprint, Template};
 use unum_proto::model::Value;
-
-use crate::syntax::{Fingerprint, Template};
 
 /// Capacity of the LRU cache, in statements.
 const TEXTS_MAX: NonZeroUsize = NonZeroUsize::new(512).unwrap();

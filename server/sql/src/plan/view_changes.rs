@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Schema;
 use futures::future::BoxFuture;
+use unum_dialect::Dialect;
+use unum_dialect::syntax::Tokens;
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, current_schema};
 use unum_proto::stored::{self, CreateView, DropViews};
 
 use super::views::{self, Expansion};
 use super::{Planner, history};
 use crate::exec::memory::QueryMemory;
-use crate::mysql::Dialect;
 use crate::statement::NewView;
-use crate::syntax::Tokens;
-use crate::syntax::names::{DEFAULT_SCHEMA, current_schema};
 use crate::tables::read_context::{ReadContext, stored_type};
 use crate::{Error, ErrorKind};
 

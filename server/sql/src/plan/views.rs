@@ -18,19 +18,19 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use sqlparser::ast::Statement as Ast;
 use sqlparser::tokenizer::TokenWithSpan;
+use unum_dialect::Dialect;
+use unum_dialect::syntax::modes::SQL_MODE;
+use unum_dialect::syntax::names::{CATALOG, DEFAULT_SCHEMA};
+use unum_dialect::syntax::{Tokens, complexity};
+use unum_dialect::variables::{COLLATION_CONNECTION, Context};
 use unum_proto::stored;
 
 use super::errors;
 use super::resolve::{analyzed, check_reads, default_schema, named, resolve};
-use crate::mysql::Dialect;
 use crate::optimizer::workarounds::group_keys;
 use crate::statement::{self, Select};
-use crate::syntax::modes::SQL_MODE;
-use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA};
-use crate::syntax::{Tokens, complexity};
 use crate::tables::provider::ViewCatalog;
 use crate::tables::read_context::{ReadContext, SHOWN_AS};
-use crate::variables::{COLLATION_CONNECTION, Context};
 use crate::{Error, ErrorKind};
 
 /// What one statement reads, directly and through views.
@@ -206,7 +206,7 @@ fn unreadable(view: &ReadContext, name: &str, definition: &stored::View, error: 
     match (error, view.may_see_view(definition)) {
         // Report a missing privilege first, because the planning error cannot distinguish a hidden column from one that
         // does not exist.
-        (_, Err(denied)) => denied.into(),
+        (_, Err(denied)) => Error::denied(denied),
         (error @ (Error::TooLarge(_) | Error::Internal(_) | Error::Wrong(ErrorKind::InvalidView, _)), _) => error,
         (error, _) if error.is_unavailable() => error,
         (error, _) => Error::Wrong(

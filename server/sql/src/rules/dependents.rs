@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use datafusion::execution::SessionState;
 use unum_catalog::rules::is_visible;
+use unum_dialect::Dialect;
+use unum_dialect::syntax::Tokens;
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use unum_proto::model::CLUSTER_PREFIX;
 use unum_proto::stored::RuleDefinition;
 
-use crate::mysql::Dialect;
 use crate::plan::named_tables;
 use crate::statement;
-use crate::syntax::Tokens;
-use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use crate::tables::read_context::ReadContext;
 use crate::{Engine, Error, QueryMemory};
 

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use datafusion::execution::SessionState;
 use unum_catalog::rules::ANY_TABLE;
 use unum_catalog::{Node, NodeStatus, State};
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
 use unum_proto::model::{CLUSTER_PREFIX, NodeKey, TableName};
 use unum_proto::stored::RuleRow;
 
@@ -14,7 +15,6 @@ use super::lost_columns::LostColumns;
 use crate::Error;
 use crate::plan::{Plan, first_analysis, named_tables};
 use crate::statement::Select;
-use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
 use crate::tables::collectors::lacks_result;
 use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::inspection;
@@ -59,7 +59,7 @@ impl Inputs {
         if first_analysis(&select.statement)?.is_some() {
             inputs.has_analysis = true;
             for table in view.analyzer()?.tables() {
-                view.may_read(HISTORY, table)?;
+                view.may_read(HISTORY, table).map_err(Error::denied)?;
                 inputs.reads.insert((*table).to_owned());
             }
         }

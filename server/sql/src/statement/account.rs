@@ -22,16 +22,17 @@ use rand::distr::{Alphanumeric, SampleString};
 use sqlparser::tokenizer::Token;
 use unum_catalog::rbac::password::{SALT_CHARS, Verifier};
 use unum_catalog::rbac::{AccountChange, Granted, KINDS, Kind, Privilege, Scope, Tables};
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table, current_schema};
+use unum_dialect::variables;
+use unum_dialect::variables::Context;
 use unum_proto::model::{
     CLUSTER_PREFIX, ColumnName, Invalid, NodeKey, NodeName, RESERVED_TABLES, SqlSession, TableName, UserName,
 };
 
 use super::view::is_next;
+use crate::Error;
 use crate::hints::IF_FOR_DATABASE;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table, current_schema};
-use crate::variables::Context;
-use crate::{Error, variables};
 
 fn invalid(invalid: Invalid) -> Error {
     Error::Invalid(invalid.to_string())
@@ -371,11 +372,11 @@ mod tests {
     use std::collections::BTreeMap;
 
     use unum_catalog::change::CatalogChange;
+    use unum_dialect::syntax::Tokens;
 
     use super::*;
     use crate::Limits;
     use crate::statement::{Command, Statement, parse};
-    use crate::syntax::Tokens;
 
     fn parsed(sql: &str) -> Result<AccountChange, String> {
         let session = SqlSession::new(String::new(), BTreeMap::new(), Vec::new()).expect("an empty session");

@@ -2,6 +2,9 @@
 
 use sqlparser::tokenizer::Token;
 use unum_catalog::change::CatalogChange;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::names::last_part;
+use unum_dialect::variables::Context;
 use unum_proto::model::{CLUSTER_PREFIX, ColumnName, DataType, TableName};
 use unum_proto::schemas::is_built_in;
 use unum_proto::stored::change::Kind;
@@ -10,9 +13,6 @@ use unum_proto::stored::{ReserveTable, SetTableKeys, TableKeys};
 use super::drop_table::pushed_table;
 use super::{Command, change_key};
 use crate::Error;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::names::last_part;
-use crate::variables::Context;
 
 /// A statement that changes a table's key or reservation.
 #[derive(Debug)]

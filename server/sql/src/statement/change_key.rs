@@ -1,10 +1,10 @@
 //! Parser for `CHANGE KEY 'text'`, the idempotency key that distinguishes a retry from a new statement.
 
 use sqlparser::tokenizer::Token;
+use unum_dialect::syntax::cursor::Cursor;
 use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;
 
 use crate::Error;
-use crate::syntax::cursor::Cursor;
 
 /// Parses `KEY 'text'` after the CHANGE keyword.
 pub(super) fn parse(statement: &mut Cursor<'_>) -> Result<String, Error> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use sqlparser::tokenizer::Token;
+use unum_dialect::syntax::cursor::Cursor;
 use unum_proto::model::limits::WAIT_MS_MAX;
 use unum_proto::model::{NodeKey, TableName};
 use unum_proto::schemas::is_built_in;
@@ -12,7 +13,6 @@ use super::Select;
 use super::configure::parsed;
 use super::view::quoted_text;
 use crate::Error;
-use crate::syntax::cursor::Cursor;
 
 const TIMEOUT_MS_DEFAULT: u64 = 2_000;
 

@@ -9,11 +9,10 @@ use sqlparser::ast::{
     Expr, JoinConstraint, Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Statement, TableAlias,
     TableFactor, TableWithJoins, Value, WildcardAdditionalOptions,
 };
-
-use crate::error_messages::closing;
-use crate::mysql::{expr, json_table};
-use crate::syntax::complexity::COLUMNS_MAX;
-use crate::syntax::dialect::INTERVAL;
+use unum_dialect::error_messages::closing;
+use unum_dialect::syntax::complexity::COLUMNS_MAX;
+use unum_dialect::syntax::dialect::INTERVAL;
+use unum_dialect::{expr, json_table};
 
 /// Maximum length of a column name generated from an expression, as in MySQL.
 const TYPED_CHARS_MAX: usize = 256;
@@ -188,9 +187,9 @@ pub(super) fn as_typed(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use sqlparser::parser::Parser;
+    use unum_dialect::syntax::dialect::UnumDialect;
 
     use super::*;
-    use crate::syntax::dialect::UnumDialect;
 
     #[test]
     fn nested_wildcards_do_not_expand_exponentially() {

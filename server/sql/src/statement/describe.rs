@@ -2,12 +2,12 @@
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
 
 use super::select::Select;
 use super::show;
 use crate::Error;
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 /// Keywords that indicate a statement to explain, as opposed to a table name.
 const EXPLAINED: [Keyword; 10] = [

@@ -2,11 +2,11 @@
 
 use sqlparser::tokenizer::Token;
 use unum_catalog::change::CatalogChange;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
 use unum_proto::model::Change;
 
 use crate::Error;
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 /// Parses the rest of DROP NODE.
 pub(super) fn node(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {

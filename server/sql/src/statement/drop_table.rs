@@ -2,13 +2,13 @@
 
 use sqlparser::ast::ObjectNamePart;
 use unum_catalog::change::CatalogChange;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table, last_part, schema_of};
+use unum_dialect::variables::Context;
 use unum_proto::model::{CLUSTER_PREFIX, TableName};
 
 use crate::Error;
 use crate::hints::IF_FOR_DATABASE;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table, last_part, schema_of};
-use crate::variables::Context;
 
 /// Parses the rest of DROP TABLE.
 pub(super) fn parse(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<CatalogChange, Error> {

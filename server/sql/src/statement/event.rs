@@ -1,10 +1,10 @@
 //! Parser for `RECORD EVENT 'text' [KIND 'kind'] [ON NODE 'type/id'] [CHANGE KEY 'text']`.
 
+use unum_dialect::syntax::cursor::Cursor;
 use unum_proto::stored::RecordEvent;
 
 use super::{Command, change_key};
 use crate::Error;
-use crate::syntax::cursor::Cursor;
 
 pub(super) fn parse(statement: &mut Cursor<'_>) -> Result<Command, Error> {
     let message = statement.text("the event's text in quotes")?;

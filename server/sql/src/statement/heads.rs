@@ -6,13 +6,13 @@
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use unum_catalog::change::CatalogChange;
 use unum_catalog::rbac::AccountChange;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
 
 use super::configure::Verb;
 use super::show::{self, Show};
 use super::{account, collector, drop_node, drop_table, history, reset_config, revoke_certificates, rule};
 use crate::Error;
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 /// A kind of statement, identified by its leading keywords.
 #[derive(Debug)]
@@ -322,9 +322,9 @@ pub fn documentation() -> String {
 #[cfg(test)]
 mod tests {
     use sqlparser::tokenizer::Tokenizer;
+    use unum_dialect::syntax::dialect::UnumDialect;
 
     use super::*;
-    use crate::syntax::dialect::UnumDialect;
 
     #[test]
     fn help_keeps_the_brackets_in_code() {
@@ -337,7 +337,7 @@ mod tests {
         let context = Context::new(&session, &limits, "unum/unum_1", "u", 1.into());
         assert_eq!(topics().filter_map(|topic| topic.example).count(), EXAMPLES.len());
         for example in EXAMPLES {
-            let tokens = crate::syntax::Tokens::parse(example).unwrap();
+            let tokens = unum_dialect::syntax::Tokens::parse(example).unwrap();
             assert_eq!(crate::statement::parse(&tokens, None, &context).err(), None, "{example}");
         }
     }

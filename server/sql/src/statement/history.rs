@@ -5,6 +5,9 @@ use std::cmp::Ordering;
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 use sqlparser::tokenizer::Token;
 use unum_catalog::history::Sample;
+use unum_dialect::functions::zone::Zone;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
 use unum_proto::model::TableName;
 use unum_proto::stored::{AlterHistory, TableNames};
 
@@ -12,9 +15,6 @@ use super::configure::parsed;
 use super::drop_table::pushed_table;
 use super::{Select, change_key};
 use crate::Error;
-use crate::mysql::functions::zone::Zone;
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 pub(super) const DURATIONS: &[(&str, u64)] =
     &[("SECOND", 1), ("MINUTE", 60), ("HOUR", 3600), ("DAY", 86_400), ("WEEK", 604_800)];

@@ -1,10 +1,10 @@
 //! Parser for `KILL [TIDB] [QUERY | CONNECTION] id [ON NODE 'type/id' [CHANGE KEY 'text']]`.
 
 use sqlparser::tokenizer::Token;
+use unum_dialect::syntax::cursor::Cursor;
 
 use super::{Command, change_key, drop_node};
 use crate::Error;
-use crate::syntax::cursor::Cursor;
 
 /// A statement that kills a session of a monitored database.
 #[derive(Debug)]

@@ -31,6 +31,9 @@ use std::sync::Arc;
 use sqlparser::ast::{AnalyzeFormat, AnalyzeFormatKind, Expr, LimitClause, Statement as Ast, Value};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use unum_catalog::change::CatalogChange;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::{Fingerprint, Tokens, as_of, complexity};
+use unum_dialect::variables::Context;
 use unum_proto::model::{Change, QueryId, SqlSession};
 use unum_proto::stored::{RecordEvent, rule_change};
 
@@ -44,9 +47,6 @@ pub use self::text::StatementText;
 pub use self::view::{NewView, ViewChange};
 use crate::Error;
 use crate::hints::IF_FOR_DATABASE;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::{Fingerprint, Tokens, as_of, complexity};
-use crate::variables::Context;
 
 /// A parsed statement.
 #[derive(Debug)]

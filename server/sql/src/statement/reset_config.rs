@@ -2,10 +2,10 @@
 
 use sqlparser::tokenizer::Token;
 use unum_catalog::change::{CatalogChange, Nodes};
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
 
 use crate::Error;
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 /// Parses the rest of RESET CONFIG.
 pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {

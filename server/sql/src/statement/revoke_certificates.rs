@@ -1,10 +1,10 @@
 //! Parser for `REVOKE CERTIFICATES OF 'node/tikv/tikv_1'` and `REVOKE TOKENS`.
 
 use unum_catalog::change::CatalogChange;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
 
 use crate::Error;
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 /// Parses the rest of REVOKE CERTIFICATES.
 pub(super) fn parse(statement: &mut Cursor<'_>, _: &Context<'_>) -> Result<CatalogChange, Error> {

@@ -1,6 +1,9 @@
 //! Parsers for `CREATE RULE`, `DROP RULE`, `ALTER RULE`, `ACKNOWLEDGE FINDING` and `RESTORE DEFAULT RULES`.
 
 use sqlparser::tokenizer::Token;
+use unum_dialect::syntax::Tokens;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::NodeDescription;
 use unum_proto::schemas::measures::Measure;
 use unum_proto::stored::rule_change::Kind as Change;
@@ -9,9 +12,6 @@ use unum_proto::stored::{CreateRule, DropRule, EnableRule, RuleDefinition, RuleD
 use super::history::{DURATIONS, quantity};
 use super::view;
 use crate::Error;
-use crate::syntax::Tokens;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::names::DEFAULT_SCHEMA;
 
 pub(super) type Grammar = fn(&mut Cursor<'_>) -> Result<Change, Error>;
 

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use sqlparser::ast::Statement as Ast;
+use unum_dialect::rewrite;
+use unum_dialect::syntax::{Digest, Fingerprint};
+use unum_dialect::variables::Context;
 
 use super::column_names::ColumnNames;
 use crate::Error;
-use crate::mysql::rewrite;
 use crate::opaque::Opaque;
-use crate::syntax::{Digest, Fingerprint};
-use crate::variables::Context;
 
 /// A statement that returns rows, in DataFusion's dialect.
 #[derive(Debug)]

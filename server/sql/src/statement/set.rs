@@ -13,18 +13,19 @@ use std::ops::ControlFlow;
 use arrow::array::RecordBatch;
 use sqlparser::ast::{Expr, Ident, SelectItem, SetExpr, Statement as Ast, UnaryOperator, Use, Value};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use unum_dialect::syntax::complexity;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::names::{known_schema, last_part, variable_name};
+use unum_dialect::syntax::visit::visit_relations;
+use unum_dialect::variables;
+use unum_dialect::variables::{Context, READ_ONLY, Setting};
 use unum_proto::model::SqlSession;
 
 use super::column_names::ColumnNames;
 use super::select::Select;
 use super::transaction;
-use crate::syntax::complexity;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::names::{known_schema, last_part, variable_name};
-use crate::syntax::visit::visit_relations;
 use crate::values::Column;
-use crate::variables::{Context, READ_ONLY, Setting};
-use crate::{Error, values, variables};
+use crate::{Error, values};
 
 /// Accepted character set names. Text is always UTF-8.
 const CHARACTERS: [&str; 6] = ["utf8mb4", "utf8mb3", "utf8", "ascii", "binary", "default"];

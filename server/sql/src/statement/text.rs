@@ -1,10 +1,9 @@
 //! Statement text for the process list, slow query log and statement summaries, with possible secrets redacted.
 
 use sqlparser::tokenizer::{Token, Tokenizer, Whitespace};
+use unum_dialect::syntax::Digest;
+use unum_dialect::syntax::dialect::UnumDialect;
 use unum_proto::model::secrets::{is_secret, is_secret_value};
-
-use crate::syntax::Digest;
-use crate::syntax::dialect::UnumDialect;
 
 /// Statement text for the process list, slow log and summaries. It starts as [`StatementText::Unclassified`], which is
 /// hidden, because secrets can be detected only after parsing.

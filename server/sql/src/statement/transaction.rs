@@ -4,22 +4,20 @@
 //! the transaction, as MySQL's DDL does.
 
 use sqlparser::tokenizer::Token;
+use unum_dialect::syntax::cursor::Cursor;
+pub use unum_dialect::variables::has_snapshot;
+use unum_dialect::variables::{
+    AUTOCOMMIT, Context, IN_READ_ONLY_TRANSACTION, IN_TRANSACTION, READ_ONLY, SNAPSHOT_REVISION,
+};
 use unum_proto::model::SqlSession;
 
 use super::configure::ConfigOperation;
 use super::{Command, Statement};
-use crate::syntax::cursor::Cursor;
-use crate::variables::{AUTOCOMMIT, Context, IN_READ_ONLY_TRANSACTION, IN_TRANSACTION, READ_ONLY, SNAPSHOT_REVISION};
 use crate::{Action, Error, Prepared};
 
 /// The warning for a transaction statement that has no effect.
 pub const NO_TRANSACTIONS: &str = "transactions are not supported; each statement reads one revision and \
     commits at once, so ROLLBACK undoes nothing: preview SET CONFIG with DRY RUN, and undo it with ROLLBACK CHANGE id";
-
-/// Whether the session is in a snapshot transaction.
-pub fn has_snapshot(session: &SqlSession) -> bool {
-    session.variables.get(SNAPSHOT_REVISION).is_some_and(|revision| revision != "0")
-}
 
 fn has(session: &SqlSession, variable: &str, value: &str) -> bool {
     session.variables.get(variable).is_some_and(|own| own == value)

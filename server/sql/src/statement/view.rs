@@ -3,14 +3,14 @@
 use sqlparser::ast::{Expr, LimitClause, Statement as Ast, Value};
 use sqlparser::tokenizer::{Token, Whitespace};
 use unum_catalog::views::DEFINITION_BYTES_MAX;
+use unum_dialect::syntax::Tokens;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
+use unum_dialect::variables::Context;
 use unum_proto::model::TableName;
 use unum_proto::stored::DropViews;
 
 use super::Select;
-use crate::syntax::Tokens;
-use crate::syntax::cursor::Cursor;
-use crate::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
-use crate::variables::Context;
 use crate::{Error, ErrorKind};
 
 /// A statement that changes views.

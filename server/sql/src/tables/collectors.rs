@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use unum_catalog::collectors::is_target;
 use unum_catalog::{Node, NodeStatus, State, pushed_rows};
+use unum_dialect::syntax::names::INSPECTION;
 use unum_proto::model::{NodeDescription, NodeKey, TableName, ValueRef};
 use unum_proto::schemas::SOURCES;
 use unum_proto::schemas::collectors::{CAPABILITY, RUNS};
@@ -12,7 +13,6 @@ use unum_proto::typed_rows;
 
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 use crate::statement::view::{quoted_name, quoted_text};
-use crate::syntax::names::INSPECTION;
 
 /// The state of a collector on one node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use unum_catalog::rules::{Explanations, is_visible, severity_name, state_name};
 use unum_common::clock;
 use unum_common::text::timestamp_text;
+use unum_dialect::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
 use unum_proto::model::NodeKey;
 use unum_proto::stored::{Finding, Rule, RuleDefinition, RuleRow, RuleStatus};
 use unum_proto::typed_rows;
@@ -12,7 +13,6 @@ use super::information_schema::pushed::instance;
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 use super::{collectors, rollouts};
 use crate::statement::view::{quoted_name, quoted_text};
-use crate::syntax::names::{INFORMATION_SCHEMA, INSPECTION};
 
 /// The number of sample intervals without a rule evaluation after which findings are reported as stale.
 const INTERVALS_UNTIL_STALE: u64 = 3;

@@ -1,10 +1,10 @@
 //! `mysql.user`: accounts, for compatibility with MySQL tools.
 
 use unum_catalog::rbac::{Account, Kind, Privilege};
+use unum_dialect::syntax::names::MYSQL;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::MYSQL;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {

@@ -9,8 +9,7 @@ use datafusion::common::{Result, ScalarValue, internal_err};
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility};
 use datafusion::physical_expr::expressions::lit;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-
-use crate::syntax::Fingerprint;
+use unum_dialect::syntax::Fingerprint;
 
 /// A parameter of a cached plan.
 #[derive(Debug, Clone, PartialEq, Eq)]

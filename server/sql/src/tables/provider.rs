@@ -12,10 +12,10 @@ use datafusion::datasource::{ViewTable as InlinedPlan, provider_as_source};
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlanBuilder;
 use parking_lot::Mutex;
+use unum_dialect::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA};
 
 use super::read_context::ReadContext;
 use super::scan::ViewTable;
-use crate::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA};
 
 /// Exposes a `ReadContext` as a DataFusion catalog.
 #[derive(Debug)]

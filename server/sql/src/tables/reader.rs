@@ -3,12 +3,19 @@
 use std::sync::{Arc, OnceLock};
 
 use unum_catalog::Table;
-use unum_catalog::rbac::Rights;
+use unum_catalog::rbac::{ActiveRoles, Rights};
+use unum_dialect::variables;
+use unum_proto::model::SqlSession;
 use unum_proto::stored::TableReference;
 
 use super::information_schema::pushed_audit_log::writes_audit_entries;
 use super::past::Past;
 use crate::analysis::RuleContext;
+
+/// The session's active roles.
+pub fn active_roles(session: &SqlSession) -> ActiveRoles {
+    variables::chosen_roles(session).map_or(ActiveRoles::All, ActiveRoles::Only)
+}
 
 /// The privileges and read state of the user who runs a query.
 #[derive(Debug)]

@@ -43,10 +43,10 @@ pub static SYSTEM_TABLES: &[&SystemTable] = &tables::<COUNT>(&LISTS);
 mod tests {
     use std::collections::BTreeSet;
 
+    use unum_dialect::syntax::names::DEFAULT_SCHEMA;
     use unum_proto::model::{CLUSTER_PREFIX, RESERVED_TABLES, TableName};
 
     use super::*;
-    use crate::syntax::names::DEFAULT_SCHEMA;
 
     #[test]
     fn no_pushed_table_can_take_the_name_of_a_system_table() {

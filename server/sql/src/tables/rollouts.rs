@@ -3,13 +3,13 @@
 use unum_catalog::State;
 use unum_catalog::config::TargetState;
 use unum_catalog::config::rollout::reason_of;
+use unum_dialect::syntax::names::INSPECTION;
 use unum_proto::model::ChangeId;
 use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutEvidence, RolloutState};
 use unum_proto::typed_rows;
 
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 use super::unum::config::changes;
-use crate::syntax::names::INSPECTION;
 
 /// The `state` of `inspection.rollouts`.
 pub fn state_name(state: &State, rollout: &Rollout) -> &'static str {

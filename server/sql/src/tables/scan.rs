@@ -30,13 +30,14 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use futures::{Stream, TryStreamExt, stream};
 use unum_catalog::columnar::chunks;
 use unum_catalog::{State, Table, columnar};
+use unum_dialect::lower::BOOLEAN_COLUMN;
 
 use super::predicate::{equalities, string_literal};
 use super::read_context::{ReadContext, SHOWN_AS, Source, select_columns};
 use super::system_scan::SystemScan;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, result_bytes, rows_per_batch};
 use crate::exec::memory::{account_of, memory_of};
-use crate::mysql::lower::BOOLEAN_COLUMN;
+use crate::history::history_error;
 use crate::{Error, history};
 
 /// The threshold for wide rows. A large cached batch is sliced by byte size if fewer than this many of its rows fit
@@ -418,7 +419,7 @@ impl ExecutionPlan for TableScan {
             Some(rows) if is_wide => {
                 memory
                     .resize(BATCHES_IN_FLIGHT * result_bytes(rows.columns()).map_err(Error::external)?)
-                    .map_err(|refused| Error::from(refused).external())?;
+                    .map_err(|refused| history_error(refused).external())?;
                 compact(&rows).map(Some)
             }
             rows => Ok(rows),

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use unum_catalog::Hashed;
 use unum_catalog::rbac::Denied;
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
+use unum_dialect::syntax::{Tokens, as_of};
 use unum_proto::stored;
 
 use super::read_context::{ReadContext, Source, select_columns};
 use super::reader::Reader;
 use crate::Error;
-use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
-use crate::syntax::{Tokens, as_of};
 
 /// Whether the view's own text has an `AS OF` clause.
 pub(crate) fn has_as_of(definition: &stored::View) -> bool {
@@ -52,12 +52,12 @@ impl ReadContext {
             if !visited.insert((schema.clone(), name.clone())) {
                 continue;
             }
-            self.may_read(&schema, &name)?;
+            self.may_read(&schema, &name).map_err(Error::denied)?;
             let Some(definition) = self.stored_view(&schema, &name) else {
                 tables.push((schema, name));
                 continue;
             };
-            self.may_see_view(definition)?;
+            self.may_see_view(definition).map_err(Error::denied)?;
             if has_as_of(definition) {
                 return Err(Error::Invalid(as_of_message(&name)));
             }

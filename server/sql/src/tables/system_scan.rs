@@ -16,6 +16,7 @@ use super::registry;
 use crate::Error;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT};
 use crate::exec::shared_memory::Account;
+use crate::history::history_error;
 
 /// What a query needs from a system table.
 pub(super) struct SystemScan {
@@ -35,7 +36,7 @@ impl SystemScan {
         // The row iterator borrows from the view, so both live in one future, which runs while the channel is empty.
         let (sender, batches) = mpsc::channel(0);
         let failure = self.produce(sender).into_stream().flat_map(|result| stream::iter(result.err()));
-        let failure = failure.map(|refused| Err(Error::from(refused)));
+        let failure = failure.map(|refused| Err(history_error(refused)));
         stream::select_with_strategy(failure, batches.map(Ok), |_: &mut ()| PollNext::Left)
     }
 

@@ -5,6 +5,7 @@
 
 use unum_catalog::rbac::{AUDIT_TABLE, Denied, Privilege, Rights, Scope, TableVisibility};
 use unum_catalog::{Table, columnar};
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, NodeName, TableName};
 use unum_proto::schemas::collectors::RUNS;
 
@@ -12,7 +13,6 @@ use super::read_context::{ReadContext, Reads, Source, SystemTable};
 use super::reader::Reader;
 use super::unum::config::changes;
 use super::{collectors, rollouts};
-use crate::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 
 impl SystemTable {
     /// The table name used for privilege checks. Returns `None` for metadata and session tables, which any user may

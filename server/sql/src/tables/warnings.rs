@@ -7,6 +7,7 @@ use std::sync::Arc;
 use datafusion::physical_plan::ExecutionPlan;
 use unum_catalog::columnar::chunks;
 use unum_catalog::{Node, NodeStatus, Table};
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
 use unum_proto::model::{CLUSTER_PREFIX, DataType, Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::SOURCES;
@@ -14,7 +15,6 @@ use unum_proto::schemas::SOURCES;
 use super::collectors::lacks_result;
 use super::read_context::{ReadContext, Reads, Source};
 use super::scan::TableScan;
-use crate::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 
 /// The maximum number of warnings that suggest `cluster_T` instead of `T`. It leaves room for the warnings about node
 /// status.

@@ -107,7 +107,7 @@ impl Member {
     /// Fails if the user was dropped, or its password has changed.
     pub(super) fn key(&self, state: &State) -> Result<Key, Error> {
         let rights = self.requester.rights(state, &unum_sql::active_roles(&self.query.session));
-        let rights = rights.map_err(unum_sql::Error::from)?;
+        let rights = rights.map_err(unum_sql::Error::denied)?;
         // Services that push as different nodes still see the same data.
         let affects_reads = |privilege: &&Privilege| !matches!(privilege, Privilege::Push(_));
         Ok(Key {

@@ -3,13 +3,13 @@
 use std::ops::Range;
 
 use unum_catalog::history::{BLOCK_SAMPLES, Sample, block_of};
+use unum_dialect::value::Value;
+use unum_dialect::warnings;
 use unum_proto::model::{Diagnostic, DiagnosticCode};
 
 use crate::Error;
 use crate::history::counters::Grain;
 use crate::history::samples::validity_us;
-use crate::mysql::value::Value;
-use crate::mysql::warnings;
 
 /// The maximum number of buckets per function call, including those in gaps. It exceeds the number of samples that a
 /// cluster retains.

@@ -16,6 +16,7 @@ use crate::history::counters::{Counters, Grain};
 use crate::history::deltas::Deltas;
 use crate::history::files;
 use crate::history::functions::is_stored;
+use crate::history::history_error;
 use crate::history::output::Events;
 use crate::history::resets::Resets;
 use crate::history::timeline::{Carry, ROW_OVERHEAD_BYTES, Step, Timeline};
@@ -50,7 +51,8 @@ impl Computed {
             true => Resets::read(&access.store, &access.history, &request)?,
             false => Resets::default(),
         };
-        let (scan, memory) = (access.store.scan(request)?, Reservation::new(access.budget.clone()));
+        let (scan, memory) =
+            (access.store.scan(request).map_err(history_error)?, Reservation::new(access.budget.clone()));
         let selection = Arc::clone(selection);
         Ok(Self { selection, positions, scan, next: None, carries: BTreeMap::new(), resets, memory })
     }
@@ -58,7 +60,7 @@ impl Computed {
     pub(super) fn next(&mut self) -> Result<Option<Part>, Error> {
         let Some(timeline) = self.next_timeline()? else { return Ok(None) };
         let carried: usize = self.carries.values().map(|carry| carry.bytes).sum();
-        self.memory.resize(carried + timeline.bytes() + timeline.rows() * ROW_OVERHEAD_BYTES)?;
+        self.memory.resize(carried + timeline.bytes() + timeline.rows() * ROW_OVERHEAD_BYTES).map_err(history_error)?;
         let mut part = part(&self.selection, &timeline, &self.resets, self.memory.new_empty())?;
         part.offset += self.positions.start();
         Ok(Some(part))
@@ -66,7 +68,8 @@ impl Computed {
 
     fn next_timeline(&mut self) -> Result<Option<Timeline>, Error> {
         let samples = &self.selection.samples[self.positions.clone()];
-        let Some(item) = self.next.take().map(Ok).or_else(|| self.scan.next()).transpose()? else {
+        let Some(item) = self.next.take().map(Ok).or_else(|| self.scan.next()).transpose().map_err(history_error)?
+        else {
             return Ok(self.carries.pop_first().map(|(node, carry)| Timeline::ending(node, samples, carry)));
         };
         match self.carries.remove(&item.node) {
@@ -128,7 +131,9 @@ pub(super) fn part(
         if step == 0 {
             continue;
         }
-        memory.resize((places.len() + before.len() + rows.len()) * (counters.len() + 1) * size_of::<ValueRef<'_>>())?;
+        memory
+            .resize((places.len() + before.len() + rows.len()) * (counters.len() + 1) * size_of::<ValueRef<'_>>())
+            .map_err(history_error)?;
         deltas.compare(timeline, rules, step, (&before, &rows), &mut events);
         let records = places.len() + events.rows.len();
         for (event, increases) in events.rows.drain(..).zip(events.increases.chunks(selected.len())) {

@@ -17,6 +17,7 @@ use super::stored::PartWriter;
 use super::sums;
 use crate::Error;
 use crate::history::functions::is_stored;
+use crate::history::history_error;
 use crate::history::timeline::arrow_failed;
 use crate::history::{column, files};
 
@@ -57,7 +58,7 @@ impl Merge {
             access: Access { store: store.clone(), history: history.clone(), node_bytes_max: BYTES_MAX, budget: None },
             pieces: source::plan(&selection, &store.derived(), |_, _| is_totals),
             is_totals,
-            nodes: store.nodes(&header.table, &files::references(stored))?,
+            nodes: store.nodes(&header.table, &files::references(stored)).map_err(history_error)?,
             group_nodes: GROUP_NODES,
             writer: PartWriter::create(store, &selection, header.content)?,
             selection: Arc::new(selection),

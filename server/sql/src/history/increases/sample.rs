@@ -18,6 +18,7 @@ use super::stored::PartWriter;
 use crate::Error;
 use crate::history::counters::has_counters;
 use crate::history::functions::is_stored;
+use crate::history::history_error;
 use crate::history::resets::Resets;
 use crate::history::timeline::{Carry, Timeline};
 
@@ -93,7 +94,7 @@ impl SampleWriter {
         };
         let mut nodes = BTreeMap::new();
         for item in scan_state(state, table, state.history().latest_id(), &column_names) {
-            let item = item?;
+            let item = item.map_err(history_error)?;
             nodes.insert(item.node.clone(), (item.readings[0], item.columns.clone()));
             if let Some(comparison) = &mut comparison {
                 comparison.add(item)?;

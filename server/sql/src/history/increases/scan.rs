@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use unum_catalog::history::Sample;
+use unum_dialect::warnings;
 use unum_history::derived::{DerivedFile, DerivedWriter};
 use unum_history::{Reservation, Store};
 use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey};
@@ -20,13 +21,13 @@ use crate::history::column::{self, ColumnType};
 use crate::history::counters::Grain;
 use crate::history::files;
 use crate::history::functions::is_stored;
+use crate::history::history_error;
 use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
 use crate::history::request::{Request, StaleNodes, is_silent};
 use crate::history::samples::time;
 use crate::history::table::Function;
 use crate::history::timeline::arrow_failed;
-use crate::mysql::warnings;
 
 /// The size limit for one fetch of counter increases. Fetches are batched because each one switches threads.
 const FETCH_BYTES: usize = 512 * 1024;
@@ -185,9 +186,11 @@ impl Scanner {
 
     pub(in crate::history) async fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
         loop {
-            self.request.account.check_running()?;
+            self.request.account.check_running().map_err(history_error)?;
             if let Some((rows, columns)) = self.ready()? {
-                self.batch_memory.resize(BATCHES_IN_FLIGHT * columns.iter().map(column::bytes).sum::<usize>())?;
+                self.batch_memory
+                    .resize(BATCHES_IN_FLIGHT * columns.iter().map(column::bytes).sum::<usize>())
+                    .map_err(history_error)?;
                 let options = RecordBatchOptions::new().with_row_count(Some(rows));
                 let batch = RecordBatch::try_new_with_options(Arc::clone(&self.request.schema), columns, &options);
                 return batch.map(Some).map_err(arrow_failed);

@@ -18,6 +18,7 @@ use crate::Error;
 use crate::history::column::Values;
 use crate::history::counters::Grain;
 use crate::history::files;
+use crate::history::history_error;
 
 /// The format version of derived files. Increment it when the layout, the labels or the computation of increases
 /// changes. Replicas then rebuild their files. Summaries cannot be rebuilt, so a new version must still read them.
@@ -73,7 +74,10 @@ impl PartWriter {
             fields(selection, &SERIES_COLUMNS, &selection.rules.node_labels),
             increases,
         ];
-        Ok(Self { file: DerivedWriter::create(store, header(selection, content), series)?, content })
+        Ok(Self {
+            file: DerivedWriter::create(store, header(selection, content), series).map_err(history_error)?,
+            content,
+        })
     }
 
     pub(super) fn push(&mut self, selection: &Selection, mut part: Part) -> Result<(), Error> {
@@ -97,11 +101,11 @@ impl PartWriter {
             series[NODE_LABELS] = label_columns(&part);
             series[NODE_INCREASES] = sums::by_step(selection, &part).columns;
         }
-        Ok(self.file.push(&part.node, series)?)
+        self.file.push(&part.node, series).map_err(history_error)
     }
 
     pub(super) fn finish(self) -> Result<StagedDerived, Error> {
-        Ok(self.file.finish()?)
+        self.file.finish().map_err(history_error)
     }
 }
 
@@ -157,7 +161,7 @@ impl PartReader {
         stretch: &Stretch,
         memory: &Reservation,
     ) -> Result<Self, Error> {
-        let file = DerivedReader::open(store, &stretch.file)?;
+        let file = DerivedReader::open(store, &stretch.file).map_err(history_error)?;
         let (labels, records, last_column) = match (selection.grain, stretch.is_totals, selection.has_peaks) {
             (Grain::Node, ..) => (NODE_LABELS, NODE_INCREASES, Records::FLAGS),
             (Grain::Key, false, _) => (LABELS, INCREASES, Records::FLAGS),
@@ -178,7 +182,7 @@ impl PartReader {
     /// Returns a node's increases, or `None` if the file lacks the node. Skips decoding the labels if all of the node's
     /// series are `known`.
     pub(super) fn read(&mut self, node: &NodeKey, known: Option<&HashSet<u64>>) -> Result<Option<Part>, Error> {
-        let columns = self.readings.read(node)?;
+        let columns = self.readings.read(node).map_err(history_error)?;
         let reading = |(status, at_us): (&u64, Option<i64>)| {
             Some(Reading { collected_at_us: at_us?, status: *STATUSES.get(*status as usize)? })
         };
@@ -187,11 +191,12 @@ impl PartReader {
         if readings.is_empty() {
             return Ok(None);
         }
-        let columns = self.series.read(node)?;
+        let columns = self.series.read(node).map_err(history_error)?;
         let series = SeriesList { hashes: numbers(&columns[0]).to_vec(), presence: numbers(&columns[1]).to_vec() };
         let is_known = known.is_some_and(|known| series.hashes.iter().all(|hash| known.contains(hash)));
-        let labels = if is_known { Vec::new() } else { self.labels.read(node)? };
-        let mut records = Records { is_totals: self.stretch.is_totals, columns: self.records.read(node)? };
+        let labels = if is_known { Vec::new() } else { self.labels.read(node).map_err(history_error)? };
+        let mut records =
+            Records { is_totals: self.stretch.is_totals, columns: self.records.read(node).map_err(history_error)? };
         if self.omits_peaks {
             let nulls = new_null_array(&ArrowType::Float64, records.len());
             records.columns.splice(Records::PEAK_RATE..Records::PEAK_RATE, [Arc::clone(&nulls), nulls]);
@@ -199,7 +204,7 @@ impl PartReader {
         let offset = *self.stretch.positions.start();
         let mut part = Part { node: node.clone(), offset, readings, series, labels, records };
         if part.readings.len() != self.stretch.file.header().samples.len() || !has_valid_positions(&part) {
-            return Err(self.stretch.file.corrupt(format!("invalid increases of node {node}")).into());
+            return Err(history_error(self.stretch.file.corrupt(format!("invalid increases of node {node}"))));
         }
         clip(&mut part, self.stretch.first_step, self.stretch.positions.end() - offset)?;
         Ok(Some(part))

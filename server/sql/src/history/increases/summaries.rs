@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use unum_catalog::history::{BLOCK_SAMPLES, History, Sample};
+use unum_dialect::warnings;
 use unum_history::Store;
 use unum_history::derived::{Content, DerivedFile, DerivedWriter};
 use unum_proto::model::{Diagnostic, DiagnosticCode};
@@ -13,7 +14,6 @@ use unum_proto::model::{Diagnostic, DiagnosticCode};
 use super::schedule::is_valid;
 use super::stored::INCREASES;
 use crate::history::samples::{Selected, describe};
-use crate::mysql::warnings;
 
 /// Replaces the derived files of summarized blocks with their summaries. Does no I/O if there are none.
 ///

@@ -22,8 +22,7 @@ use datafusion::logical_expr::{Expr, Join, LogicalPlan, Operator, lit, when};
 use lazy::Connective;
 pub(crate) use projections::KeepProjectionsAboveFilters;
 pub(crate) use pushdown::PushDownSafeFilters;
-
-use crate::mysql::fallible::can_fail;
+use unum_dialect::fallible::can_fail;
 
 /// Rewrites an optimized plan.
 pub(crate) fn rewrite(plan: LogicalPlan, session: &dyn Session) -> Result<LogicalPlan> {

@@ -10,8 +10,8 @@ use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
+use unum_dialect::fallible::call_can_fail;
 
-use crate::mysql::fallible::call_can_fail;
 use crate::optimizer::workarounds::constraint_mask::ConstraintMask;
 
 /// Puts an operator that no projection passes below each such projection.

@@ -8,8 +8,7 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Expr, Filter, Join, LogicalPlan};
 use datafusion::optimizer::push_down_filter::PushDownFilter;
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
-
-use crate::mysql::fallible::can_fail;
+use unum_dialect::fallible::can_fail;
 
 /// Replaces DataFusion's rule of the same name.
 #[derive(Debug)]

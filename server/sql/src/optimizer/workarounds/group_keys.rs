@@ -26,9 +26,8 @@ use datafusion::logical_expr::{
 use sqlparser::ast::{
     Expr as AstExpr, GroupByExpr, Query, Select, Statement as Ast, TableFactor, TableWithJoins, VisitorMut,
 };
-
-use crate::mysql::expr::call;
-use crate::syntax::visit::VisitMut;
+use unum_dialect::expr::call;
+use unum_dialect::syntax::visit::VisitMut;
 
 /// The name of the marker function.
 const MARK: &str = "#keys_end";

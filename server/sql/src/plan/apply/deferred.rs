@@ -9,8 +9,8 @@ use datafusion::common::{Column, DataFusionError, Result};
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use unum_dialect::fallible::RAISES;
 
-use crate::mysql::fallible::RAISES;
 use crate::{Error, ErrorKind};
 
 /// An error as a value: one of the codes below, followed by the message.

@@ -9,13 +9,13 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
     Expr, Filter, Join, JoinType, LogicalPlan, LogicalPlanBuilder, Operator, Projection, Subquery,
 };
+use unum_dialect::fallible::can_fail;
+use unum_dialect::functions::zone::Zone;
 
 use super::deferred;
 use super::node::{Apply, Kind, RowSubquery};
 use super::outer::Replace;
 use super::slots::Slots;
-use crate::mysql::fallible::can_fail;
-use crate::mysql::functions::zone::Zone;
 use crate::plan::json_table;
 
 /// Whether the plan contains an `Apply` node.

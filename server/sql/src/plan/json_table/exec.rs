@@ -20,14 +20,14 @@ use datafusion::physical_plan::execution_plan::{
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, execute_stream};
 use futures::{StreamExt, TryStreamExt, stream};
+use unum_dialect::columns::{Builder, Column, canonical};
+use unum_dialect::functions::json::value::Json;
+use unum_dialect::running::Watch;
+use unum_dialect::value::Value;
 
 use super::{Definition, JsonTable};
 use crate::Error;
 use crate::exec::batches::{BATCH_BYTES, result_bytes, rows_per_batch};
-use crate::mysql::columns::{Builder, Column, canonical};
-use crate::mysql::functions::json::value::Json;
-use crate::mysql::value::Value;
-use crate::running::Watch;
 
 /// The estimated size of a value, without the contents of a string.
 const VALUE_BYTES: usize = 16;

@@ -19,11 +19,11 @@ use datafusion::logical_expr::{
 pub(super) use exec::JsonTableExec;
 pub(super) use node::JsonTable;
 use sqlparser::ast::TableFactor;
+use unum_dialect::functions::zone::Zone;
+use unum_dialect::json_table::{RowPath, column_names};
+use unum_dialect::syntax::complexity::COLUMNS_MAX;
 
 use crate::analyzer::DOCUMENT;
-use crate::mysql::functions::zone::Zone;
-use crate::mysql::json_table::{RowPath, column_names};
-use crate::syntax::complexity::COLUMNS_MAX;
 
 /// How one call turns a document into rows.
 #[derive(Debug, Clone)]

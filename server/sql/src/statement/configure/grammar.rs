@@ -5,6 +5,9 @@ use std::time::Duration;
 use sqlparser::ast::{AssignmentTarget, Expr, Statement as Ast, TableFactor, UnaryOperator, Value, ValueWithSpan};
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 use unum_catalog::config::rollout::STAGES_MAX;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
+use unum_dialect::{expr, rewrite};
 use unum_proto::model::config::{check_key, check_value};
 use unum_proto::model::limits::{CONFIG_KEY_BYTES_MAX, WAIT_MS_MAX};
 use unum_proto::model::{ChangeId, ConfigType, MASK};
@@ -12,10 +15,7 @@ use unum_proto::pki::sealed_secret::Sealed;
 
 use super::change::{Canary, ConfigOperation, NodeSelector, Options, RolloutClause};
 use crate::Error;
-use crate::mysql::{expr, rewrite};
 use crate::statement::change_key;
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 /// The longest that a statement waits for nodes.
 const WAIT_MAX: Duration = Duration::from_millis(WAIT_MS_MAX);

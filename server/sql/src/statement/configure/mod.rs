@@ -22,6 +22,9 @@ use sqlparser::ast::{Expr, SetExpr, Statement as Ast};
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::TokenWithSpan;
 use unum_catalog::change::Nodes;
+use unum_dialect::syntax::complexity;
+use unum_dialect::syntax::dialect::UnumDialect;
+use unum_dialect::variables::Context;
 use unum_proto::model::ChangeId;
 use unum_proto::model::secrets::{is_secret, is_secret_value};
 
@@ -30,9 +33,6 @@ use self::grammar::ConfigureParser;
 use super::Command;
 use super::select::Select;
 use crate::Error;
-use crate::syntax::complexity;
-use crate::syntax::dialect::UnumDialect;
-use crate::variables::Context;
 
 /// The kind of configuration statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,13 +1,13 @@
 //! `SHOW COUNT(*) WARNINGS` and `SHOW COUNT(*) ERRORS`.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
 
 use super::parse_text;
 use crate::Error;
 use crate::statement::column_names::ColumnNames;
 use crate::statement::select::{ResultKind, Select};
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 /// Returns `None` for any other statement.
 pub(in crate::statement) fn parse(tokens: Vec<TokenWithSpan>, context: &Context<'_>) -> Result<Option<Select>, Error> {

@@ -12,20 +12,20 @@ use sqlparser::ast::{BinaryOperator, Expr, Ident, ObjectName, SetExpr, Statement
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::TokenWithSpan;
 use sqlparser::tokenizer::Tokenizer;
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::dialect::UnumDialect;
+use unum_dialect::syntax::names::{
+    DEFAULT_SCHEMA, current_schema, known_schema, last_part, listed_name, listed_schema, schema_of,
+};
+use unum_dialect::syntax::visit::visit_relations_mut;
+use unum_dialect::variables::Context;
+use unum_dialect::{expr, rewrite};
 
 pub(super) use self::kinds::*;
 use super::account;
 use super::column_names::ColumnNames;
 use super::select::Select;
 use crate::Error;
-use crate::mysql::{expr, rewrite};
-use crate::syntax::cursor::Cursor;
-use crate::syntax::dialect::UnumDialect;
-use crate::syntax::names::{
-    DEFAULT_SCHEMA, current_schema, known_schema, last_part, listed_name, listed_schema, schema_of,
-};
-use crate::syntax::visit::visit_relations_mut;
-use crate::variables::Context;
 
 /// The parsed arguments and filter of a SHOW statement.
 #[derive(Debug, Default)]

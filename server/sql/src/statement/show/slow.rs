@@ -1,11 +1,12 @@
 //! TiDB's `ADMIN SHOW SLOW RECENT n` and `ADMIN SHOW SLOW TOP [INTERNAL | ALL] n`, over the slow queries of all nodes.
 
+use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::variables::Context;
+
 use super::parse_text;
 use crate::Error;
 use crate::statement::column_names::ColumnNames;
 use crate::statement::select::Select;
-use crate::syntax::cursor::Cursor;
-use crate::variables::Context;
 
 /// The heading and SQL expression of each result column. TiDB's columns come first, followed by the node.
 const COLUMNS: [(&str, &str); 15] = [

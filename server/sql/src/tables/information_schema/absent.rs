@@ -1,8 +1,8 @@
 //! Empty tables for MySQL features that Unum lacks: keys, views, triggers and procedures. Schema browsers query them.
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::DataType::{self, Int64, Text, Timestamp, UInt64};
 
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 const fn absent(name: &'static str, comment: &'static str, columns: &'static [Column]) -> SystemTable {

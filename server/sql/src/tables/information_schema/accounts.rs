@@ -1,11 +1,11 @@
 //! `information_schema.accounts`: users and roles.
 
 use unum_catalog::rbac::{Account, BUILT_IN, Kind};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
 use super::grants::shown;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {

@@ -1,10 +1,10 @@
 //! `information_schema.client_errors_summary_*`: errors and warnings returned to clients (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Value;
 use unum_proto::schemas::workload::CLIENT_ERRORS;
 
 use super::pushed::{Column, mapped_rows, renamed};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// Errors and warnings returned to clients, per TiDB node and error.

@@ -1,9 +1,9 @@
 //! `information_schema.cluster_config`: each node's configuration (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{CONFIG_TABLE, DataType};
 
 use super::pushed;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 /// Configuration of each node.

@@ -1,9 +1,9 @@
 //! `information_schema.cluster_deadlocks`: recent deadlocks on each TiDB node (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas;
 
 use super::pushed::{self, Column, tidbs};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 /// Recent deadlocks on each TiDB node.

@@ -1,9 +1,9 @@
 //! `information_schema.cluster_hardware`: the hardware of each node's host (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::DataType;
 
 use super::pushed;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Columns, Reads, SystemTable};
 
 /// TiDB's columns for per-device tables.

@@ -1,11 +1,11 @@
 //! `information_schema.cluster_info`: all nodes (TiDB-compatible).
 
 use unum_catalog::{Node, NodeStatus, Publisher};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{TableName, ValueRef};
 use unum_proto::typed_rows;
 
 use super::pushed;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

@@ -1,7 +1,8 @@
 //! `information_schema.cluster_load`: the load on each node's host (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
+
 use super::{cluster_hardware, pushed};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 /// Host load of each node.

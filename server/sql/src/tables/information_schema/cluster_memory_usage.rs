@@ -1,9 +1,9 @@
 //! `information_schema.cluster_memory_usage`: each TiDB node's memory usage (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas;
 
 use super::pushed::{self, Column, tidbs};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 /// Memory usage of each TiDB node.

@@ -2,10 +2,10 @@
 //!
 //! They have all of TiDB's columns, because TiDB Dashboard queries them. Other databases fill a subset.
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas;
 
 use super::pushed::{self, Column, tidbs};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 /// The statements of every node by digest.

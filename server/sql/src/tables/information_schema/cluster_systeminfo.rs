@@ -1,9 +1,9 @@
 //! `information_schema.cluster_systeminfo`: each node's operating system settings (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::DataType;
 
 use super::pushed;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 /// Operating system settings of each node.

@@ -1,10 +1,10 @@
 //! `information_schema.collation_character_set_applicability`: the character set of each collation (MySQL- and
 //! MariaDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {

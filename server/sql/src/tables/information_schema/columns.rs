@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType as ArrowType, Field};
+use unum_dialect::syntax::names::{CATALOG, INFORMATION_SCHEMA};
 use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA};
 use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown, type_name};
 
 /// The maximum length that MySQL reports for TEXT and BLOB.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::Field;
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::{stored, typed_rows};
 
 use crate::statement::view::quoted_name;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown};
 
 typed_rows! {

@@ -1,10 +1,10 @@
 //! `information_schema.data_lock_waits`: TiDB transactions that wait for a pessimistic lock (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Value;
 use unum_proto::schemas::current::LOCK_WAITS;
 
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// The rows of `lock_waits` that have TiDB's transaction IDs.

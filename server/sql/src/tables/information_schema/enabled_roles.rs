@@ -1,12 +1,11 @@
 //! `information_schema.enabled_roles`: the current user's active roles.
 
 use unum_catalog::rbac::ActiveRoles;
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{Row, UserName};
 use unum_proto::typed_rows;
 
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
-use crate::variables;
 
 typed_rows! {
     const COLUMNS;
@@ -28,7 +27,7 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 fn rows(view: &ReadContext) -> Vec<Row> {
-    let active = variables::active_roles(&view.session);
+    let active = crate::active_roles(&view.session);
     let own = view.state.accounts.iter().find(|(name, _)| name.as_str() == view.user);
     let is_active = |role: &&UserName| match &active {
         ActiveRoles::All => true,

@@ -3,11 +3,11 @@
 //! Neither reads a pushed row. Unlike `cluster_T`, they cover nodes without rows, and tables with their own `status`.
 
 use unum_catalog::{NodeStatus, Snapshot, Table};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
 use super::pushed::is_documented;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Columns, ReadContext, Reads, RowIter, SystemTable};
 
 /// The strings that a query requires of columns, by position. The scan still filters, so they only save work.

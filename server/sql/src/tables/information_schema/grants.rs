@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use unum_catalog::rbac::{Account, BUILT_IN, Privilege, Scope};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{ROOT, Row, UserName};
 use unum_proto::typed_rows;
 
 use crate::statement::view::quoted_name;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::history::{Baseline, History, Policy, Sample, samples_of};
 use unum_catalog::rbac::TableVisibility;
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{Row, TableName};
 use unum_proto::typed_rows;
 
 use crate::history::HistoryTable;
 use crate::history::samples::{Gap, before_delayed, gaps};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

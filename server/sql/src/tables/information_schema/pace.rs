@@ -1,9 +1,9 @@
 //! `information_schema.pace`: by how much the cluster asks its nodes to slow down.
 
 use unum_catalog::State;
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 typed_rows! {

@@ -1,9 +1,9 @@
 //! `information_schema.processlist`: the statements running on the local replica (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{Row, Value};
 
 use super::cluster_processlist;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 /// Queries currently running on the serving replica.

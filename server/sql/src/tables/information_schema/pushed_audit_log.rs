@@ -4,10 +4,10 @@
 
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{PackedRun, Table};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{DataType, NodeKey, REPLICA_TYPE, Row, TableName, Value};
 
 use super::pushed::convert;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Columns, ReadContext, Reads, RowIter, SystemTable};
 
 /// How many of `COLUMNS` are pushed. The others are the provenance columns of `cluster_T`.

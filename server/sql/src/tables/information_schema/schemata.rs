@@ -1,10 +1,10 @@
 //! `information_schema.schemata`: all schemas (MySQL-compatible).
 
+use unum_dialect::syntax::names::{CATALOG, INFORMATION_SCHEMA, LISTED_SCHEMAS, SHOWN_SCHEMAS};
 use unum_proto::model::Row;
 use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::{CATALOG, INFORMATION_SCHEMA, LISTED_SCHEMAS, SHOWN_SCHEMAS};
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {

@@ -1,9 +1,9 @@
 //! `information_schema.session_status`: the local replica's status variables, for SHOW STATUS.
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {

@@ -1,11 +1,11 @@
 //! `information_schema.session_variables`: session variables, for SHOW VARIABLES.
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
+use unum_dialect::variables;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
-use crate::variables;
 
 typed_rows! {
     const COLUMNS;

@@ -1,10 +1,10 @@
 //! `information_schema.session_warnings`: the previous statement's warnings, for SHOW WARNINGS.
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
+use unum_dialect::warnings;
 use unum_proto::model::{Diagnostic, Row};
 use unum_proto::typed_rows;
 
-use crate::mysql::warnings;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {

@@ -1,9 +1,9 @@
 //! `information_schema.statement_help`: the syntax of each statement, for the shell's `\h`.
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::typed_rows;
 
 use crate::statement::heads::{self, Topic};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 typed_rows! {

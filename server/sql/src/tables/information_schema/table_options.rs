@@ -2,10 +2,10 @@
 
 use unum_catalog::rbac::TableVisibility;
 use unum_catalog::table_options::{TableOptions, keys_of};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::TableName;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

@@ -1,10 +1,10 @@
 //! `information_schema.tables`: all tables (MySQL-compatible).
 
+use unum_dialect::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, listed_name};
 use unum_proto::model::NodeKey;
 use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, listed_name};
 use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

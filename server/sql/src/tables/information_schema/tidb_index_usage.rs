@@ -1,9 +1,9 @@
 //! `information_schema.tidb_index_usage` and its `cluster_` form: reads per index (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas::workload::INDEX_USAGE;
 
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// Index usage, with the node of each row.

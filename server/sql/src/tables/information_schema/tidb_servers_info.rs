@@ -1,9 +1,9 @@
 //! `information_schema.tidb_servers_info`: the monitored TiDB servers (TiDB-compatible).
 
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas::workload::TIDB_SERVER;
 
 use super::pushed::{self, Column, tidbs};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{Reads, SystemTable};
 
 /// One row per source of kind `tidb`.

@@ -1,12 +1,12 @@
 //! `information_schema.tikv_store_status`: the stores that PD knows, in TiDB's units (TiDB-compatible).
 
 use serde_json::{Map, json};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{DataType, Value};
 use unum_proto::schemas::current::PD_STORES;
 
 use super::cluster_info::uptime;
 use super::pushed::{Column, Mapping, mapped, mapped_rows};
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// The rows of `pd_stores`.

@@ -1,8 +1,8 @@
 //! `information_schema.views`: the definitions of stored views (MySQL-compatible).
 
+use unum_dialect::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA};
 use unum_proto::{stored, typed_rows};
 
-use crate::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA};
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

@@ -11,6 +11,8 @@ use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use unum_catalog::columnar::chunks;
 use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Hashed, Node, NodeStatus, State, Table, columnar};
+use unum_dialect::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, listed_name};
+use unum_dialect::variables::Context;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::{CLUSTER_PREFIX, Diagnostic, DiagnosticCode, NodeKey, QueryId, SqlSession, TableName};
 use unum_proto::stored;
@@ -27,8 +29,6 @@ use super::information_schema::pushed_audit_log;
 use super::reader::Reader;
 use crate::Limits;
 use crate::history::HistoryTable;
-use crate::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, listed_name};
-use crate::variables::Context;
 
 /// The data that a statement reads: one catalog revision, plus the serving replica's local state.
 #[derive(Debug)]

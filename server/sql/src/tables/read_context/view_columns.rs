@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef};
+use unum_dialect::types::Type;
 use unum_proto::stored;
 
 use super::display::{SHOWN_AS, column_type};
-use crate::mysql::types::Type;
 
 /// The type of a result column as a view stores it.
 pub(crate) fn stored_type(arrow: &ArrowType) -> String {

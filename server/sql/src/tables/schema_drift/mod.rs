@@ -6,6 +6,7 @@ mod groups;
 use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::{NodeStatus, StoredRow, Table};
+use unum_dialect::syntax::names::INSPECTION;
 use unum_history::{Refused, Reservation};
 use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey, Row, TableName, ValueRef};
 use unum_proto::schemas::current::TABLE_DEFINITIONS;
@@ -15,7 +16,6 @@ use unum_proto::typed_rows;
 use self::comparison::{Definition, Drift};
 use self::groups::{Group, Server};
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
-use crate::syntax::names::INSPECTION;
 
 typed_rows! {
     const COLUMNS;

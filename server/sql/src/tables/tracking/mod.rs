@@ -11,6 +11,8 @@ use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_plan::ExecutionPlan;
 use parking_lot::Mutex;
 use unum_catalog::columnar;
+pub use unum_dialect::running::Audience;
+use unum_dialect::running::{self, Running, Tracer};
 use unum_proto::model::TableName;
 
 pub use self::changes::{Changes, Effect};
@@ -19,16 +21,6 @@ use super::read_context::{ReadContext, Source};
 use super::scan::TableScan;
 use super::unum::nodes;
 use crate::plan::Plan;
-use crate::running::{self, Running};
-
-/// The callers who would get the same result, given equal privileges and session settings.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Audience {
-    #[default]
-    Everyone,
-    User,
-    Connection,
-}
 
 /// What a result depends on.
 #[derive(Debug, Default)]
@@ -59,38 +51,37 @@ struct Scan {
 
 /// Collects the inputs of one statement. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Trace(Arc<Mutex<Inputs>>);
+pub struct Trace(Arc<Recorded>);
+
+#[derive(Debug, Default)]
+struct Recorded(Mutex<Inputs>);
+
+impl Tracer for Recorded {
+    fn restrict_to(&self, audience: Audience) {
+        self.0.lock().restrict_to(audience);
+    }
+
+    fn mark_untracked(&self) {
+        self.0.lock().has_untracked = true;
+    }
+}
 
 impl Trace {
     /// Traces the statement that runs in this context.
     pub fn attach(&self, context: &mut Running) {
-        context.trace = Some(self.clone());
+        context.tracer = Some(Arc::<Recorded>::clone(&self.0));
     }
 
     /// The inputs of the ended statement. If it failed, only the audience is valid.
     pub fn take(&self) -> Inputs {
-        std::mem::take(&mut self.0.lock())
-    }
-}
-
-/// Records that the current statement's result depends on its caller.
-pub(crate) fn restrict_to(audience: Audience) {
-    if let Some(trace) = running::trace() {
-        trace.0.lock().restrict_to(audience);
-    }
-}
-
-/// Records that the current statement's result depends on something that [`Changes`] cannot see.
-pub(crate) fn mark_untracked() {
-    if let Some(trace) = running::trace() {
-        trace.0.lock().has_untracked = true;
+        std::mem::take(&mut self.0.0.lock())
     }
 }
 
 /// Records the current statement's plan. `bound` has the values of its parameters.
 pub(crate) fn record(view: &ReadContext, plan: &Plan, bound: &Arc<dyn ExecutionPlan>) {
-    let Some(trace) = running::trace() else { return };
-    let mut inputs = trace.0.lock();
+    let Some(recorded) = running::tracer::<Recorded>() else { return };
+    let mut inputs = recorded.0.lock();
     inputs.has_untracked |= plan.is_volatile;
     for (schema, name) in &plan.tables {
         let mut scans = Vec::new();

@@ -1,10 +1,10 @@
 //! `unum.cluster_agents`: problems with node publishers, as recorded in the catalog.
 
 use unum_catalog::{Node, NodeStatus, Publisher, Rival, State};
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// How long either of two publishers may be silent and still count as running. It is below the five minutes of

@@ -1,9 +1,9 @@
 //! `unum.alarms`: active cluster alarms.
 
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{AlarmRow, ReadContext, Reads, SystemTable};
 
 typed_rows! {

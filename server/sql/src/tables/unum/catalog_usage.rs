@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::{NodeStatus, QuotaUsage, State};
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

@@ -1,10 +1,10 @@
 //! `unum.columns`: pushed columns and how their types evolved.
 
 use unum_catalog::{ColumnFacts, Table};
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{Column, TableName};
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

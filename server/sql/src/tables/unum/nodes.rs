@@ -1,9 +1,9 @@
 //! `unum.nodes`: all nodes that have pushed, including removed nodes whose records are retained.
 
 use unum_catalog::Node;
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

@@ -2,10 +2,10 @@
 
 use unum_catalog::rbac::Privilege;
 use unum_catalog::{AuthMethod, NodeStatus, Publisher, PublisherCredentials, State};
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::NodeKey;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

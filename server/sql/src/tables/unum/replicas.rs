@@ -1,9 +1,9 @@
 //! `unum.replicas`: the Raft group's members, as seen by the local replica.
 
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{NodeKey, Row};
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, ReplicaRow, SystemTable};
 
 typed_rows! {

@@ -1,10 +1,10 @@
 //! `unum.tables`: pushed tables and their sizes.
 
 use unum_catalog::Table;
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{Row, TableName};
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, SystemTable};
 
 typed_rows! {

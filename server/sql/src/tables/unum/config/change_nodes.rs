@@ -2,12 +2,12 @@
 
 use unum_catalog::State;
 use unum_catalog::config::{Setting, Target, TargetState, setting_facts};
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome};
 use unum_proto::typed_rows;
 
 use super::preview::{carried_edits, stages, with_unit};
 use super::{shown, wanted};
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

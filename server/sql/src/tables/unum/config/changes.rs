@@ -3,11 +3,11 @@
 use unum_catalog::State;
 use unum_catalog::config::{ConfigChange, Kind, Phase, Target, TargetState};
 use unum_catalog::rbac::TableVisibility;
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::stored::RolloutState;
 use unum_proto::typed_rows;
 
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use unum_catalog::State;
 use unum_catalog::config::{ConfigRow, Database, Desired, Setting, TargetState, config_row, config_rows};
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_history::{Refused, Reservation};
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, MASK, NodeKey, Row};
@@ -12,7 +13,6 @@ use unum_proto::typed_rows;
 use super::changes::is_failed;
 use super::per_node::is_comparable;
 use super::{shown, wanted};
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

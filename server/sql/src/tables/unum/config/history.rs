@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use unum_catalog::config::{Database, config_rows};
+use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, NodeKey};
 use unum_proto::typed_rows;
 
 use super::per_node::is_per_node;
 use super::shown;
-use crate::syntax::names::DEFAULT_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use unum_catalog::State;
 use unum_catalog::config::{Phase, Setting, TargetState, TypeKey, config_row};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, MASK, NodeKey, NodeName, Row};
 use unum_proto::stored::{Declaration, TypeValue};
 use unum_proto::typed_rows;
 
 use super::shown;
-use crate::syntax::names::INFORMATION_SCHEMA;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
