@@ -62,6 +62,7 @@ fn format_of(text: &str) -> Option<Format> {
     }
     match layout::detect(text, &layout::DELIMITERS, Syntax::default(), |_| true) {
         Some(layout) if layout.rival.is_some() && !layout.is_confirmed => None,
+        Some(layout) if layout.delimiter == csv::TAB && is_padded_with_tabs(&lines) => None,
         Some(layout) if layout.delimiter == csv::TAB => Some(Format::Tsv),
         Some(_) => Some(Format::Csv),
         None if first.starts_with('[') => None,
@@ -79,6 +80,18 @@ fn format_of(text: &str) -> Option<Format> {
             }
         }
     }
+}
+
+/// Whether repeated tabs may only align the columns: every line has as many values as the header has names, but some
+/// values would belong to a column without a name.
+fn is_padded_with_tabs(lines: &[&str]) -> bool {
+    let is_filled = |line: &str| Vec::from_iter(line.trim().split('\t').map(|field| !field.is_empty()));
+    let count = |fields: &[bool]| fields.iter().filter(|is_filled| **is_filled).count();
+    let header = is_filled(lines[0]);
+    let rows: Vec<_> = lines[1..].iter().map(|line| is_filled(line)).collect();
+    header.contains(&false)
+        && rows.iter().all(|row| count(row) == count(&header))
+        && rows.iter().any(|row| *row != header)
 }
 
 fn is_name(text: &str) -> bool {

@@ -57,6 +57,17 @@ fn states_count(line: &str, rows: usize) -> bool {
         && (sentence.is_some_and(is_words) || total.is_some_and(|text| !text.contains(|c: char| c.is_ascii_digit())))
 }
 
+/// Removes the second rule of a table, and the total below it.
+fn without_total<'a>(body: &'a [Line<'a>], width: Width) -> Result<&'a [Line<'a>], Invalid> {
+    // A single dash is a missing value.
+    let is_long_rule = |line: &str| line.contains("---") && is_rule(&split(line, width));
+    match body.iter().position(|(_, line)| is_long_rule(line)) {
+        None => Ok(body),
+        Some(position) if body.len() - position <= 2 => Ok(&body[..position]),
+        Some(position) => Err(at(body[position].0, "a second rule divides the table", DELIMITED)),
+    }
+}
+
 /// Whether a word has a period between letters or digits, like the name of a file or a host.
 fn is_dotted(word: &Word<'_>) -> bool {
     word.text
@@ -74,6 +85,7 @@ impl<'a> Table<'a> {
         let rest = &lines[position + 1 + usize::from(rule.is_some())..];
         let (body, after) = rest.split_at(rest.iter().position(|(_, line)| line.is_empty()).unwrap_or(rest.len()));
         let body = body.split_last().filter(|(last, rows)| states_count(last.1, rows.len())).map_or(body, |cut| cut.1);
+        let body = if rule.is_some() { without_total(body, width)? } else { body };
         let rows = || body.iter().map(|(_, line)| split(line, width));
 
         let is_repeated = |word: &Word<'_>| {
@@ -147,6 +159,9 @@ impl<'a> Table<'a> {
                 Cut::Unaligned => return Err(refusal("is not aligned with the header", DELIMITED)),
                 Cut::Ambiguous => return Err(refusal("has other cells by position than by order", DELIMITED)),
             };
+            if has_untitled_cell(&self.layout.titles[count - 1], &row[cells[count - 1].clone()]) {
+                return Err(refusal("has a cell after the last column, without a title", DELIMITED));
+            }
             let cells: Vec<_> = cells.into_iter().map(|cell| Cow::Borrowed(text_of(line, &row[cell]))).collect();
             columns.iter_mut().zip(&cells).for_each(|(column, cell)| column.observe(cell, is_placed, number));
             let is_lone = count > 2 && cells.iter().filter(|cell| !cell.is_empty()).count() <= 1;
@@ -168,6 +183,14 @@ impl<'a> Table<'a> {
         }
         pending.map_or(Ok(()), |(number, cells)| add(number, cells))
     }
+}
+
+/// Whether the last column holds a padded value, followed by more text beyond its title.
+fn has_untitled_cell(title: &Word<'_>, cell: &[Word<'_>]) -> bool {
+    let [value, next, ..] = cell else { return false };
+    let is_padded_value =
+        value.start == title.start && value.text.contains(char::is_alphanumeric) && gap(value, next) > 2;
+    is_padded_value && next.start > title.end
 }
 
 /// Whether some rows have one word to the left of the first title, such as a marker or a label, and none has more.

@@ -32,7 +32,8 @@ fn output_of_real_commands_is_read_rightly_or_refused() {
         let [detected, chosen] = [&[][..], &["--format", "columns"]].map(|flags| parse_with("-", output, flags).ok());
         assert_eq!(chosen.is_none(), expected == "refused", "{name}");
         if let Some(detected) = detected {
-            assert_eq!(Some(detected.preview(usize::MAX)), chosen.map(|parsed| parsed.preview(usize::MAX)), "{name}");
+            // The first line names the format, which can be TSV.
+            assert_eq!(detected.preview(usize::MAX)[1..], chosen.expect(name).preview(usize::MAX)[1..], "{name}");
         }
     }
 }

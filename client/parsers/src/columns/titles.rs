@@ -41,18 +41,22 @@ pub(super) fn grouped<'a>(line: &'a str, header: &[Word<'a>], rows: &[Row<'a>]) 
         return Err("without rows, a title of two words cannot be told from two titles".to_owned());
     }
 
+    // A program that separates its columns by tabs has spaces only inside them.
+    let is_tabbed = line.contains('\t');
     let has_fewer_values = rows.iter().all(|row| row.len() < header.len());
     let mut titles = Row::new();
     for (at, word) in header.iter().enumerate() {
-        let Some(last) = titles.last_mut().filter(|last| gap(last, word) == 1) else {
+        let follows_tab = line[..word.offset].ends_with('\t');
+        let Some(last) = titles.last_mut().filter(|last| gap(last, word) == 1 && !follows_tab) else {
             titles.push(*word);
             continue;
         };
         let joined = Word { end: word.end, text: text_of(line, &[*last, *word]), ..*last };
         let pair = Pair::of(last, word, rows);
         let is_name = NAMES.contains(&joined.text)
-            || (is_phrase(last.text, word.text) && !pair.has_counts && !pair.second_has_own);
-        if !is_name && pair.has_first_only && has_unused_room(header, at, rows) {
+            || (is_phrase(last.text, word.text) && !pair.has_counts && !pair.second_has_own)
+            || (is_tabbed && !pair.second_has_own);
+        if !is_name && pair.is_second_empty && has_unused_room(header, at, rows) {
             let (title, second) = (quoted(joined.text), quoted(word.text));
             return Err(format!("{title} can be one title or two, because no row has a value below {second}"));
         }
@@ -94,8 +98,8 @@ fn is_phrase(first: &str, second: &str) -> bool {
 struct Pair {
     /// The second word has values of its own, which are aligned with it.
     second_has_own: bool,
-    /// There are values below the first word, and none reaches the second.
-    has_first_only: bool,
+    /// There are rows, but none has a value below the second word.
+    is_second_empty: bool,
     /// Some row has a wide gap between the values below the two.
     is_spaced: bool,
     /// Most values below the first word are whole numbers.
@@ -118,7 +122,7 @@ impl Pair {
         let spans = |a: &[Word<'_>], b: &[Word<'_>]| matches!(a, [word] if word.start == first.start && b.iter().all(|other| other.start == word.start));
         Self {
             second_has_own: has_second && cells.iter().all(|(a, b)| is_own(a, b)),
-            has_first_only: !cells.is_empty() && !has_second,
+            is_second_empty: !rows.is_empty() && !has_second,
             is_spaced: cells.iter().any(|(a, b)| a.last().zip(b.first()).is_some_and(|(a, b)| gap(a, b) > 1)),
             has_counts: 2 * cells.iter().filter(|(a, _)| is_count(a)).count() > cells.len(),
             is_spanned: has_second && cells.iter().all(|(a, b)| spans(a, b)),
