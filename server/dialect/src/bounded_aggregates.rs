@@ -19,7 +19,7 @@ use datafusion::logical_expr::{
 use super::running::{self, Watch};
 
 /// DataFusion aggregates whose memory use grows with their input. The others need only a few bytes.
-const GROWING: [&str; 4] = ["string_agg", "median", "percentile_cont", "approx_distinct"];
+const GROWING: [&str; 3] = ["string_agg", "median", "approx_distinct"];
 
 /// DataFusion aggregates that copy their argument's metadata. It describes a table's column, not a computed value.
 const EXTREMES: [&str; 2] = ["min", "max"];

@@ -38,6 +38,7 @@ mod logical_functions;
 pub mod lower;
 mod non_finite;
 pub mod operator;
+mod percentile;
 mod pipes;
 pub mod query_rewrites;
 pub mod registry;

@@ -7,7 +7,7 @@ use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use super::functions::{all, collation};
 use super::logical_functions::{Callee, Planned};
 use super::operator::Operator;
-use super::{bounded_aggregates, intervals, list_aggregates, lower, sleep};
+use super::{bounded_aggregates, intervals, list_aggregates, lower, percentile, sleep};
 
 /// Unum's scalar functions, which replace DataFusion's functions of the same name.
 pub fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
@@ -21,12 +21,13 @@ pub fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
 
 /// Unum's own aggregate functions.
 pub fn aggregates() -> impl Iterator<Item = Arc<AggregateUDF>> {
-    list_aggregates::functions().map(|function| bounded_aggregates::always(&function))
+    let percentile = bounded_aggregates::always(&percentile::function());
+    list_aggregates::functions().map(|function| bounded_aggregates::always(&function)).chain([percentile])
 }
 
 /// Removes the disallowed aggregates from DataFusion's list, and applies resource limits to the rest.
 pub fn builtin_aggregates(functions: &mut Vec<Arc<AggregateUDF>>) {
-    functions.retain(|function| !is_refused(function.name()));
+    functions.retain(|function| !is_refused(function.name()) && function.name() != percentile::NAME);
     functions.iter_mut().for_each(|function| *function = bounded_aggregates::watched(Arc::clone(function)));
 }
 

@@ -117,11 +117,12 @@ fn wrong_arguments(signature: &str, message: &str, statement: &Ast, session: &Se
     Error::Invalid(format!("{call} is not a valid call: {name} does not accept {given}; {remedy}"))
 }
 
-/// The syntax of one of DataFusion's functions.
+/// The syntax of a function whose arguments DataFusion checks.
 fn usage<'a>(name: &str, session: &'a SessionState) -> Option<&'a str> {
     Some(match name {
         "date_bin" => "DATE_BIN(INTERVAL 5 MINUTE, time)",
         "date_trunc" => "DATE_TRUNC('hour', time)",
+        "percentile_cont" => "percentile_cont(0.95) WITHIN GROUP (ORDER BY x)",
         _ => {
             let scalar = session.scalar_functions().get(name).and_then(|function| function.documentation());
             let aggregate = || session.aggregate_functions().get(name)?.documentation();
