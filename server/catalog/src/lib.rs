@@ -9,76 +9,48 @@
 //! - [`State::apply`] is deterministic: it uses no clock, randomness, hash iteration order or I/O. The entry supplies
 //!   the time.
 //! - [`State::hash`] is equal on all replicas at the same revision.
-//! - [`change`] has the idempotent catalog changes that statements make.
-//! - [`config`] has node configuration changes and their progress.
-//! - [`rbac`] has users, roles and privileges.
-//! - [`views`] has view definitions, and [`kills`] has requests to kill database sessions.
-//! - [`collectors`] has the queries that agents run on their databases.
-//! - [`history`] has the index of samples, and [`rules`] has rules and their findings.
-//! - [`table_options`] has the keys and reservations of tables, and [`producers`] follows their counters' processes.
-//! - [`past`] limits finished changes, tombstones and unused leases.
-//! - [`pace`] has the factor by which nodes slow down under overload.
-//! - [`columnar`] has Arrow views of tables, and [`differences`] compares two states.
+//! - [`differences`] compares two states.
+//!
+//! The records are divided into areas: [`nodes`], [`access`], [`tables`], [`settings`], [`history`] and [`rules`].
+//! `apply` dispatches commands, and has those that span several areas. `replay` has the behavior of earlier feature levels.
 //!
 //! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::encoded_records`].
 
-mod addresses;
+pub mod access;
+mod affected;
 mod apply;
-pub mod change;
-pub mod collectors;
-pub mod columnar;
 mod command;
 #[cfg(test)]
 mod compatibility;
-pub mod config;
-mod declared_types;
-mod delta;
 pub mod differences;
 mod encoding;
 pub mod history;
 mod invariants;
-pub mod kills;
 #[cfg(test)]
 mod model_tests;
-mod node;
-mod omitted_columns;
-pub mod pace;
-pub mod past;
-pub mod producers;
-mod proposal;
-mod publisher;
-mod publisher_identity;
-pub mod pushed_rows;
-pub mod rbac;
-mod refusal;
+pub mod nodes;
 mod replay;
 pub mod rules;
-mod schema;
-mod segments;
+pub mod settings;
 mod state;
-mod stored;
-pub mod table_options;
-mod unused;
-mod usage;
-pub mod views;
-mod widening;
+pub mod tables;
+mod transition;
 
-pub use addresses::Addresses;
-pub use apply::Affected;
-pub use apply::Applied;
+pub use affected::Affected;
+pub use apply::{Applied, change, past};
+pub use command::delta::Deltas;
+pub use command::proposal::Proposal;
 pub use command::{Command, DecodeError, LivenessChange, Outcome, StampedPush, TooLarge};
-pub use delta::Deltas;
-pub use encoding::format_1;
 pub use encoding::record::{Record, RecordError, RecordKey, RecordRef};
 pub use encoding::state_hash::Hashed;
-pub use node::{Node, NodeStatus, Repeated, TTLS_UNTIL_DOWN};
-pub use proposal::Proposal;
-pub use publisher::{Publisher, Rival};
-pub use publisher_identity::{AuthMethod, PublisherCredentials};
-pub use replay::level_of_builtin_rule;
-pub use schema::{ColumnFacts, KnownSchema, Widened};
-pub use segments::{Abandoned, PackedRun, Piece, Pieces, Provenance, Unfinished, UploadProgress};
+pub use nodes::addresses::Addresses;
+pub use nodes::node::{Node, NodeStatus, Repeated, TTLS_UNTIL_DOWN};
+pub use nodes::publisher::{Publisher, Rival};
+pub use nodes::publisher_identity::{AuthMethod, PublisherCredentials};
+pub use replay::{format_1, level_of_builtin_rule};
 pub use state::{NODES_MAX, Snapshot, State, TABLES_MAX, Table};
-pub use stored::{ROW_BYTES, StoredRow, StoredRows};
-pub use unused::{SchemaObject, Unused};
-pub use usage::QuotaUsage;
+pub use tables::schema::{ColumnFacts, KnownSchema, Widened};
+pub use tables::segments::{Abandoned, PackedRun, Piece, Pieces, Provenance, Unfinished, UploadProgress};
+pub use tables::stored::{ROW_BYTES, StoredRow, StoredRows};
+pub use tables::unused::{SchemaObject, Unused};
+pub use tables::usage::QuotaUsage;

@@ -12,7 +12,7 @@ use unum_proto::model::{
     TableSchema, TableSnapshot,
 };
 
-use crate::change::CatalogChange;
+use crate::apply::change::CatalogChange;
 use crate::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 
 /// One generated operation. Names and numbers come from small ranges, so that steps collide.

@@ -13,28 +13,29 @@ use unum_proto::stored::{
     Rollout, TableOptions, TargetDetails, View,
 };
 
-use crate::addresses::Addresses;
-use crate::change::ChangeKeys;
-use crate::collectors::Collectors;
-use crate::columnar::chunks::Chunks;
-use crate::config::{Config, Setting, TypeValues};
+use crate::access::{Account, EnrolmentGrant, TokenHash};
+use crate::apply::change::ChangeKeys;
+use crate::apply::past::Sizes;
 use crate::encoding::record_kind::{
     APPENDED, DECLARATIONS, DECLARED_TYPES, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS,
 };
 use crate::encoding::record_map::RecordMap;
 use crate::encoding::state_hash::{Hashed, Part};
 use crate::history::History;
-use crate::node::{Node, NodeStatus};
-use crate::past::{Fences, Sizes};
-use crate::producers::Ended;
-use crate::publisher::Publisher;
-use crate::rbac::{Account, EnrolmentGrant, TokenHash};
+use crate::nodes::addresses::Addresses;
+use crate::nodes::fences::Fences;
+use crate::nodes::node::{Node, NodeStatus};
+use crate::nodes::publisher::Publisher;
 use crate::replay::HeldTypeValues;
 use crate::rules::Rules;
-use crate::schema::KnownSchema;
-use crate::segments::{Pieces, Unfinished};
-use crate::stored::StoredRows;
-use crate::unused::Unused;
+use crate::settings::{Config, Setting, TypeValues};
+use crate::tables::collectors::Collectors;
+use crate::tables::columnar::chunks::Chunks;
+use crate::tables::producers::Ended;
+use crate::tables::schema::KnownSchema;
+use crate::tables::segments::{Pieces, Unfinished};
+use crate::tables::stored::StoredRows;
+use crate::tables::unused::Unused;
 
 /// The whole replicated catalog at one revision.
 #[derive(Debug, Clone, Default)]

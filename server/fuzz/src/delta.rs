@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use prost::Message;
-use unum_catalog::columnar::local_batch;
+use unum_catalog::tables::columnar::local_batch;
 use unum_catalog::{Command, Proposal, StampedPush, State};
 use unum_proto::model::{
     FeatureLevel, NodeDescription, NodeKey, PackedRows, Push, Row, SchemasSeen, TableDelta, TableSchema, TableSnapshot,

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use unum_catalog::change::{CatalogChange, Nodes};
-use unum_catalog::config::{Assignment, ConfigIntent, ConfigProposal, ConfigStep};
+use unum_catalog::settings::{Assignment, ConfigIntent, ConfigProposal, ConfigStep};
 use unum_catalog::{Command, LivenessChange, NodeStatus, SchemaObject, StampedPush, State};
 use unum_client::Table;
 use unum_client::config::{ConfigEntry, ConfigType, config_table};

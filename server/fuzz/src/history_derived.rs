@@ -6,7 +6,7 @@ use std::fs;
 use std::sync::LazyLock;
 
 use arrow::array::RecordBatch;
-use unum_catalog::columnar::local_batch;
+use unum_catalog::tables::columnar::local_batch;
 use unum_history::derived::{Content, DerivedReader, DerivedWriter, Header};
 use unum_history::{Reservation, SampleRef, Store};
 use unum_proto::model::{NodeKey, TableName};

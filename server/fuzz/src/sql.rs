@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 use unum_catalog::State;
-use unum_catalog::rbac::Rights;
+use unum_catalog::access::Rights;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{NodeKey, Row, SqlSession, Value};
 use unum_sql::running::{Running, scope};

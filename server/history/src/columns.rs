@@ -10,7 +10,8 @@ use arrow::array::{
 };
 use arrow::compute::concat;
 use arrow::datatypes::{DataType as ArrowType, Fields, Float64Type, Int64Type, TimestampMicrosecondType, UInt64Type};
-use unum_catalog::{NodeStatus, Provenance, StoredRow, columnar};
+use unum_catalog::tables::columnar;
+use unum_catalog::{NodeStatus, Provenance, StoredRow};
 use unum_proto::model::{Column, DataType, TableSchema, ValueRef};
 
 use crate::{Error, Result};

@@ -1,6 +1,6 @@
 //! Row identity, and the multiset difference between two samples of a node's table.
 
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 use unum_proto::model::{DataType, TableSchema, ValueRef};
 use xxhash_rust::xxh3::xxh3_128;
 

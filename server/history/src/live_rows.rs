@@ -1,10 +1,10 @@
 //! Hides what a sample adds to a table with declared counters: the column of marks, and the rows and nodes of processes
-//! that had already ended. See `unum_catalog::producers`.
+//! that had already ended. See `unum_catalog::tables::producers`.
 
 use arrow::array::BooleanArray;
 use arrow::compute::FilterBuilder;
 use unum_catalog::NodeStatus;
-use unum_catalog::producers::{Mark, mark_position};
+use unum_catalog::tables::producers::{Mark, mark_position};
 use unum_proto::model::NodeKey;
 
 use crate::columns::{Reading, value};

@@ -13,7 +13,7 @@ use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::FilterBuilder;
 use unum_catalog::KnownSchema;
 use unum_catalog::history::BLOCK_SAMPLES;
-use unum_catalog::producers::mark_position;
+use unum_catalog::tables::producers::mark_position;
 use unum_proto::model::{Column, DataType, NodeKey};
 
 use crate::chunk::{SAMPLE_CHUNK_BYTES_MAX, SEALED_CHUNK_BYTES_MAX};

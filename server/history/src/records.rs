@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use unum_catalog::producers::without_mark;
+use unum_catalog::tables::producers::without_mark;
 use unum_catalog::{Piece, Provenance, Record, RecordKey, Snapshot};
 use unum_proto::model::{NodeKey, PackedRowsBuilder, TableName};
 

@@ -5,8 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
-use unum_catalog::producers::MARK_COLUMN;
-use unum_catalog::{KnownSchema, columnar};
+use unum_catalog::KnownSchema;
+use unum_catalog::tables::columnar;
+use unum_catalog::tables::producers::MARK_COLUMN;
 use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
 
 use crate::columns::{self, Reading, Version};

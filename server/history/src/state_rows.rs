@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
-use unum_catalog::producers::mark_position;
-use unum_catalog::{NodeStatus, Provenance, Snapshot, State, StoredRows, Table, columnar};
+use unum_catalog::tables::columnar;
+use unum_catalog::tables::producers::mark_position;
+use unum_catalog::{NodeStatus, Provenance, Snapshot, State, StoredRows, Table};
 use unum_proto::model::{NodeKey, ValueRef};
 
 use crate::columns::{Reading, StateRow, Version};

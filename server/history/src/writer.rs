@@ -7,8 +7,8 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use unum_catalog::State;
+use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::history::block_of;
-use unum_catalog::rbac::AUDIT_TABLE;
 use unum_proto::model::{FeatureLevel, TableName};
 
 use crate::manifest::{Layout, Manifest};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use unum_catalog::rbac::Denied;
+use unum_catalog::access::Denied;
 use unum_proto::model::ReplicaId;
 
 use crate::membership::eviction::Stop;

@@ -1,7 +1,7 @@
 //! Proposing commands, either on the leader or by forwarding them to it over at most one hop.
 
 use openraft::errors::{ClientWriteError, ForwardReason, RaftError};
-use unum_catalog::rbac::Denied;
+use unum_catalog::access::Denied;
 use unum_catalog::{Command, Outcome, Proposal};
 use unum_common::clock;
 use unum_proto::model::{FeatureLevel, Invalid};

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use unum_catalog::State;
-use unum_catalog::config::Setting;
-use unum_catalog::rbac::Kind;
+use unum_catalog::access::Kind;
+use unum_catalog::settings::Setting;
 use unum_common::clock;
 use unum_host::file_kind::{self, FileKind};
 use unum_proto::model::{ClusterId, FeatureLevel, Invalid, NodeKey, ReplicaId, secrets};

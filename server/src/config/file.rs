@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use unum_catalog::{NODES_MAX, TABLES_MAX, pace};
+use unum_catalog::nodes::pace;
+use unum_catalog::{NODES_MAX, TABLES_MAX};
 use unum_proto::io_error;
 use unum_proto::model::Invalid;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};

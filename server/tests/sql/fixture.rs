@@ -6,7 +6,7 @@ use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType};
 use tokio_util::sync::CancellationToken;
-use unum_catalog::rbac::{ActiveRoles, Rights};
+use unum_catalog::access::{ActiveRoles, Rights};
 use unum_catalog::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 use unum_client::Table;
 use unum_common::tunable::Tunable;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_catalog::{Command, LivenessChange, NodeStatus, StampedPush};
 use unum_client::Table;
 use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, TableRefusal, TableSnapshot, UnchangedTable, Value};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_client::DataType;
 use unum_client::sources::tables;
 use unum_sql::{Error, SYSTEM_TABLES};

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use unum_proto::model::{DataType, Kept, NodeKey, REPLICA_TYPE, TableName, TableSchema, TableSnapshot, Value};
 use unum_proto::stored::AuditEntry;
 
-use super::Transition;
-use crate::rbac::AUDIT_TABLE;
+use crate::access::AUDIT_TABLE;
+use crate::transition::Transition;
 use crate::{KnownSchema, Outcome, State};
 
 /// Retention of one replica's entries.
-pub(super) const RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: u64::MAX };
+pub(crate) const RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: u64::MAX };
 
 /// The audit table's columns, which are part of the data format. Their descriptions are in `unum_service::audit`.
 const COLUMNS: &[(&str, DataType, &str)] = &[
@@ -65,8 +65,8 @@ mod tests {
     use unum_proto::model::FeatureLevel;
 
     use super::*;
-    use crate::change::CatalogChange;
-    use crate::rbac::{AccountChange, Kind};
+    use crate::access::{AccountChange, Kind};
+    use crate::apply::change::CatalogChange;
     use crate::{Command, Proposal};
 
     /// Returns the number of audit entries afterwards.

@@ -16,8 +16,8 @@ use unum_proto::model::{
 };
 use unum_proto::model::{Row, Value};
 
-use super::Transition;
-use super::rows::Placed;
+use crate::tables::rows::Placed;
+use crate::transition::Transition;
 use crate::{Deltas, Hashed, KnownSchema, Node, ROW_BYTES, Snapshot, StampedPush, State, StoredRows, Table};
 
 impl PatchTarget for KnownSchema {

@@ -3,9 +3,10 @@
 use unum_proto::model::{NodeDescription, NodeKey, TableName};
 use unum_proto::stored::NodeEpoch;
 
-use super::Transition;
-use crate::config::{Exit, Removal};
-use crate::{LivenessChange, NODES_MAX, Node, NodeStatus, State, past};
+use super::past;
+use crate::settings::{Exit, Removal};
+use crate::transition::Transition;
+use crate::{LivenessChange, NODES_MAX, Node, NodeStatus, State};
 
 impl Transition<'_> {
     /// Marks a node as stale or down, unless it has pushed since. Returns whether its status changed.

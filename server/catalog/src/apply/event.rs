@@ -6,9 +6,9 @@ use unum_proto::model::{DataType, Kept, NodeKey, TableSchema, TableSnapshot, Val
 use unum_proto::schemas::evidence::EVENTS;
 use unum_proto::stored::RecordEvent;
 
-use super::Transition;
 use crate::KnownSchema;
-use crate::rbac::{Denied, Privilege, Rights, Scope};
+use crate::access::{Denied, Privilege, Rights, Scope};
+use crate::transition::Transition;
 
 const RETENTION: Kept = Kept { rows: 1_000, ..Kept::ALL };
 

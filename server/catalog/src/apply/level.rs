@@ -3,9 +3,9 @@
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::Level;
 
-use super::Transition;
+use super::change::Changed;
 use crate::Hashed;
-use crate::change::Changed;
+use crate::transition::Transition;
 
 impl Transition<'_> {
     /// Raises the level.

@@ -3,47 +3,34 @@
 //! It is deterministic: the same command sequence yields the same state and outcomes on every replica and on replay. A
 //! `Transition` applies one command, and finishes all validation before it changes anything.
 //!
-//! - `push`: applies a push atomically and at most once.
-//! - `rows`: replaces rows, appends them, or stages them until the last part arrives.
-//! - `unchanged`: handles tables that a push declares unchanged.
-//! - `delta`: computes the rows of tables that a push sends as changes.
+//! This module has the commands that span several areas. Each area implements its own.
+//!
+//! - `push`: applies a push atomically and at most once. `delta` computes the rows that a push sends as changes.
 //! - `departure`: marks nodes as down, removes them and garbage-collects them.
-//! - `registration`: grants and releases a publisher's lease on a node name.
-//! - `audit`: appends a change's audit log entry.
-//! - `affected`: collects the nodes to notify.
+//! - [`change`]: applies a statement's change once per change key.
+//! - `authorize`: checks the privileges of a command's author.
+//! - `audit` and `event`: append to the audit log and to the recorded events.
+//! - [`past`]: limits finished changes, tombstones and unused leases.
 //! - `level`: raises the feature level.
-//! - `sweep`: garbage-collects unused tables and columns.
-//! - `crate::change`: applies a statement's change once per change key, including `drop_table` and `alter_table`.
-//! - `crate::config`: applies node configuration changes.
-//! - `crate::views` and `crate::kills`: apply view definitions and the steps of kill requests.
-//! - `crate::publisher_identity`: records who pushes under a lease.
-//! - `crate::history`: records samples and expires them.
-//! - `crate::rules`: applies rule definitions and evaluations.
 
-mod affected;
-mod alter_table;
-mod audit;
+pub(crate) mod audit;
+mod authorize;
+pub mod change;
 mod delta;
 mod departure;
-mod drop_table;
 pub(crate) mod event;
 mod level;
+pub mod past;
 mod push;
-mod registration;
-mod rows;
-mod sweep;
-mod transition;
-mod unchanged;
 
 use std::sync::Arc;
 
 use unum_proto::model::{NodeKey, TableName};
 
-pub use self::affected::Affected;
-pub(super) use self::alter_table::ResendScope;
-pub(super) use self::transition::Transition;
-use crate::config::Removal;
+use crate::Affected;
 use crate::encoding::state_hash::Part;
+use crate::settings::Removal;
+use crate::transition::Transition;
 use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
 
 /// The result of applying one command.

@@ -10,11 +10,11 @@ use unum_proto::model::{
 };
 use unum_proto::stored::{Refusal, RefusalCode};
 
-use super::Transition;
-use super::rows::Placed;
-use crate::config::Exit;
-use crate::refusal::{as_text, is_mark, refusal};
+use crate::nodes::refusal::{as_text, is_mark, refusal};
+use crate::settings::Exit;
 use crate::state::{NODES_MAX, TABLES_MAX, TABLES_PER_NODE_MAX};
+use crate::tables::rows::Placed;
+use crate::transition::Transition;
 use crate::{Deltas, Hashed, KnownSchema, Node, NodeStatus, StampedPush, State, StoredRows, Table, invariants};
 
 /// The provenance column for node status. A pushed column of the same name hides it.
@@ -238,7 +238,7 @@ impl State {
     }
 
     /// An error message if the push's epoch is not the lease holder's. An unregistered name accepts any epoch.
-    pub(super) fn other_publisher(&self, push: &Push) -> Option<String> {
+    pub(crate) fn other_publisher(&self, push: &Push) -> Option<String> {
         let key = &push.node.key;
         let publisher = self.publishers.get(key)?;
         match push.epoch.cmp(&publisher.epoch) {
@@ -352,7 +352,7 @@ mod tests {
     use unum_proto::model::{DataType, NodeDescription};
 
     use super::*;
-    use crate::columnar::local_batch;
+    use crate::tables::columnar::local_batch;
     use crate::{Command, Outcome, Widened};
 
     fn push(id: &str, epoch: u64, sequence: u64, columns: &[(&str, DataType, &str)], row: Row) -> StampedPush {

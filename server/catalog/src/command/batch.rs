@@ -6,7 +6,7 @@
 use unum_proto::model::Invalid;
 
 use super::Command;
-use crate::change::CatalogChange;
+use crate::apply::change::CatalogChange;
 
 impl Command {
     /// The maximum number of commands in a [`Command::Batch`]. Part of the data format.

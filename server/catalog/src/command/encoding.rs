@@ -11,12 +11,11 @@ use unum_proto::model::{FeatureLevel, Invalid, NodeKey, Push, UserName, limits};
 use unum_proto::stored;
 
 use super::large::{self, ENTRY_BYTES_MAX, LARGE_BYTES_MAX};
-use super::level;
-use super::{Command, Outcome, StampedPush, batch};
+use super::push_encoding::{self, AllUnchanged, Packed, PackedPush, PackedPushV2, Placements};
+use super::{Command, Outcome, StampedPush, batch, level};
 use crate::Deltas;
-use crate::encoding::push_encoding::{AllUnchanged, Packed, PackedPush, PackedPushV2, Placements};
-use crate::encoding::{compression, push_encoding};
-use crate::rbac::ActiveRoles;
+use crate::access::ActiveRoles;
+use crate::encoding::compression;
 
 /// A command in plain postcard.
 const VERSION: u8 = 1;
@@ -435,7 +434,7 @@ mod tests {
     use unum_proto::stored::change::Kind as ChangeKind;
 
     use super::*;
-    use crate::change::{CatalogChange, Changed};
+    use crate::apply::change::{CatalogChange, Changed};
 
     fn command(text: &str) -> Command {
         let schema = TableSchema::of("t", &[("a", DataType::Int64, ""), ("b", DataType::Text, "")]).unwrap().into();

@@ -39,8 +39,8 @@ mod tests {
 
     use super::*;
     use crate::DecodeError;
-    use crate::config::{Assignment, ConfigIntent, ConfigProposal};
-    use crate::rbac::ActiveRoles;
+    use crate::access::ActiveRoles;
+    use crate::settings::{Assignment, ConfigIntent, ConfigProposal};
 
     /// An audited change of nodes whose IDs are 32 random hexadecimal digits.
     fn change(nodes: u32, keys: usize) -> Command {

@@ -1,9 +1,12 @@
 //! Commands, the payload of Raft log entries, and their outcomes.
 
 mod batch;
+pub(crate) mod delta;
 mod encoding;
 mod large;
 mod level;
+pub(crate) mod proposal;
+pub(crate) mod push_encoding;
 mod stamped_push;
 
 use serde::{Deserialize, Serialize};
@@ -15,9 +18,9 @@ use unum_proto::stored::change::Kind as ChangeKind;
 
 pub use self::encoding::{DecodeError, TooLarge};
 pub use self::stamped_push::StampedPush;
-use crate::change::{CatalogChange, Changed};
-use crate::config::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
-use crate::rbac::ActiveRoles;
+use crate::access::ActiveRoles;
+use crate::apply::change::{CatalogChange, Changed};
+use crate::settings::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
 use crate::{Abandoned, Deltas, NodeStatus, SchemaObject};
 
 /// A change to the catalog.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use unum_proto::model::Push;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::encoding::push_encoding;
+use super::push_encoding;
 
 /// A push and the hash of its content, computed once by the leader.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

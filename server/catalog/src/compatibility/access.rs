@@ -6,10 +6,10 @@ use unum_proto::pki::enrollment::EnrollmentScope;
 use super::config::{proposal, publish, wish};
 use super::recorder::{Recorder, Workload, node};
 use crate::Command;
-use crate::change::{CatalogChange, Nodes};
-use crate::config::{ConfigIntent, ConfigStep};
-use crate::rbac::password::Verifier;
-use crate::rbac::{AccountChange, ActiveRoles, EnrolmentGrant, Granted, Kind, Privilege, Scope, Tables, TokenHash};
+use crate::access::password::Verifier;
+use crate::access::{AccountChange, ActiveRoles, EnrolmentGrant, Granted, Kind, Privilege, Scope, Tables, TokenHash};
+use crate::apply::change::{CatalogChange, Nodes};
+use crate::settings::{ConfigIntent, ConfigStep};
 
 pub(super) const WORKLOADS: &[Workload] = &[accounts, authorization, account_limits, tokens];
 

@@ -8,7 +8,7 @@ use unum_proto::stored::{CollectorDefinition, CollectorScope, CreateCollector, D
 use super::access::{by, create, grant, select};
 use super::pushes::one;
 use super::recorder::{Recorder, Workload, node};
-use crate::rbac::{self, ActiveRoles, Privilege, Scope, TableVisibility};
+use crate::access::{self, ActiveRoles, Privilege, Scope, TableVisibility};
 use crate::{Command, NodeStatus, StampedPush, State};
 
 pub(super) const WORKLOADS: &[Workload] = &[results, staleness, limits, privileges];
@@ -131,7 +131,7 @@ fn too_many_nodes_for_one_run(log: &mut Recorder) {
 
 fn privileges(log: &mut Recorder) {
     let of_type = |name: &str| [Privilege::NodeAdmin, Privilege::Config(Scope::Type(name.parse().unwrap()))];
-    log.change(create(rbac::Kind::User, "plain granted of_db of_other"));
+    log.change(create(access::Kind::User, "plain granted of_db of_other"));
     log.change(grant(&[Privilege::Process], "reader", "plain"));
     log.change(grant(&[select("c")], "", "granted"));
     log.change(grant(&of_type("db"), "reader", "of_db"));
@@ -156,7 +156,7 @@ fn privileges(log: &mut Recorder) {
         [("plain", "c"), ("of_db", "c"), ("of_db", "table_definitions"), ("plain", "table_definitions")]
     {
         let grantee = format!("{user}_{table}");
-        log.change(create(rbac::Kind::User, &grantee));
+        log.change(create(access::Kind::User, &grantee));
         let before = log.state.hash();
         log.apply(by(user, log.keyed(grant(&[select(table)], "", &grantee))));
         assert_eq!(log.state.hash() != before, (user == "of_db") == (table == "c"), "{grantee}");

@@ -10,8 +10,8 @@ use super::recorder::{Recorder, Workload, node};
 use super::rollouts::{start, steps};
 use super::transactions::{detailed, progress};
 use crate::Affected;
-use crate::config::ConfigStep;
-use crate::config::rollout::reason_of;
+use crate::settings::ConfigStep;
+use crate::settings::rollout::reason_of;
 
 pub(super) const WORKLOADS: &[Workload] = &[
     passing_a_stage_confirms_its_values,

@@ -10,9 +10,9 @@ use super::config::{proposal, publish, set, step};
 use super::recorder::{Recorder, Workload, node};
 use super::transactions;
 use crate::Command;
-use crate::change::{CatalogChange, Nodes};
-use crate::config::{Assignment, CHANGES_MAX, ConfigIntent, ConfigStep};
-use crate::rbac::{Kind, Privilege, Scope};
+use crate::access::{Kind, Privilege, Scope};
+use crate::apply::change::{CatalogChange, Nodes};
+use crate::settings::{Assignment, CHANGES_MAX, ConfigIntent, ConfigStep};
 
 pub(super) const WORKLOADS: &[Workload] = &[|log| mix(log, &["a"]), |log| mix(log, &["a", "b", "c"])];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[old_enforced_change];

@@ -8,9 +8,9 @@ use unum_proto::stored::change::Kind;
 
 use super::config::proposal;
 use super::recorder::{Recorder, node, table};
-use crate::change::{CatalogChange, Nodes};
-use crate::config::{Assignment, ConfigIntent, config_row};
-use crate::past::{Retention, node_epoch};
+use crate::apply::change::{CatalogChange, Nodes};
+use crate::apply::past::{Retention, node_epoch};
+use crate::settings::{Assignment, ConfigIntent, config_row};
 use crate::{Command, LivenessChange, NodeStatus};
 
 pub(super) const DEFAULT: &str = "0";

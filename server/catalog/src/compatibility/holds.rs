@@ -8,7 +8,7 @@ use super::recorder::Recorder;
 use super::rollouts::{start, steps};
 use super::transactions::{accept, enforce, progress, publish, setting};
 use crate::State;
-use crate::config::ConfigStep;
+use crate::settings::ConfigStep;
 
 fn newest() -> Recorder {
     let mut log = Recorder::default();

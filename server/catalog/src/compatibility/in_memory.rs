@@ -8,9 +8,9 @@ use super::access::{by, create, grant};
 use super::config::{proposal, publish, report, roll_back, set as set_on_nodes, step, wish};
 use super::recorder::{Recorder, Workload, node};
 use super::rollouts;
-use crate::change::{CatalogChange, Nodes};
-use crate::config::{Assignment, CHANGES_MAX, ConfigIntent, ConfigStep};
-use crate::rbac::{Kind, Privilege, Scope};
+use crate::access::{Kind, Privilege, Scope};
+use crate::apply::change::{CatalogChange, Nodes};
+use crate::settings::{Assignment, CHANGES_MAX, ConfigIntent, ConfigStep};
 use crate::{Command, State};
 
 pub(super) const WORKLOADS: &[Workload] = &[

@@ -157,7 +157,8 @@ fn variants<T: DeserializeOwned>() -> usize {
 /// the storage `.proto` instead.
 #[test]
 fn enums_in_postcard_commands_have_no_new_variants() {
-    use crate::{NodeStatus, change, config, rbac};
+    use crate::apply::change;
+    use crate::{NodeStatus, access, settings};
     let counts = [
         ("Command", variants::<Command>()),
         ("Outcome", variants::<Outcome>()),
@@ -165,16 +166,16 @@ fn enums_in_postcard_commands_have_no_new_variants() {
         ("CatalogChange", variants::<change::CatalogChange>()),
         ("Changed", variants::<change::Changed>()),
         ("Nodes", variants::<change::Nodes>()),
-        ("AccountChange", variants::<rbac::AccountChange>()),
-        ("AccountKind", variants::<rbac::Kind>()),
-        ("ActiveRoles", variants::<rbac::ActiveRoles>()),
-        ("Privilege", variants::<rbac::Privilege>()),
-        ("Scope", variants::<rbac::Scope>()),
-        ("Tables", variants::<rbac::Tables>()),
-        ("Verifier", variants::<rbac::password::Verifier>()),
-        ("ConfigRefusal", variants::<config::ConfigRefusal>()),
-        ("ConfigStep", variants::<config::ConfigStep>()),
-        ("ConfigWish", variants::<config::ConfigIntent>()),
+        ("AccountChange", variants::<access::AccountChange>()),
+        ("AccountKind", variants::<access::Kind>()),
+        ("ActiveRoles", variants::<access::ActiveRoles>()),
+        ("Privilege", variants::<access::Privilege>()),
+        ("Scope", variants::<access::Scope>()),
+        ("Tables", variants::<access::Tables>()),
+        ("Verifier", variants::<access::password::Verifier>()),
+        ("ConfigRefusal", variants::<settings::ConfigRefusal>()),
+        ("ConfigStep", variants::<settings::ConfigStep>()),
+        ("ConfigWish", variants::<settings::ConfigIntent>()),
         ("ConfigOutcome", variants::<model::ConfigOutcome>()),
         ("DataType", variants::<model::DataType>()),
         ("NotRegistered", variants::<model::NotRegistered>()),

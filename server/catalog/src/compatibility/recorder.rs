@@ -4,7 +4,7 @@ use unum_common::fixtures::hex;
 use unum_proto::model::{DataType, FeatureLevel, NodeDescription, NodeKey, Push, Row, TableSchema, TableSnapshot};
 use unum_proto::stored::change::Kind;
 
-use crate::change::CatalogChange;
+use crate::apply::change::CatalogChange;
 use crate::{Command, StampedPush, State};
 
 /// Commands that are applied to an empty catalog at the newest feature level.

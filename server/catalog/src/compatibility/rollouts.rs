@@ -7,8 +7,8 @@ use unum_proto::stored::{RolloutStage, RolloutState, RolloutStep, StartRollout};
 
 use super::config::{self, proposal, publish, report, roll_back, set, wish};
 use super::recorder::{Recorder, Workload, node};
-use crate::config::rollout::encode_proposal;
-use crate::config::{ConfigIntent, ConfigStep};
+use crate::settings::rollout::encode_proposal;
+use crate::settings::{ConfigIntent, ConfigStep};
 use crate::{Command, State};
 
 pub(super) const WORKLOADS: &[Workload] =

@@ -12,7 +12,7 @@ use super::config::{roll_back, step};
 use super::deploys::Choices;
 use super::fleet::{self, DEFAULT, Process, Set, Version};
 use super::recorder::{Recorder, Workload, node};
-use crate::config::{ConfigStep, TargetState, config_row};
+use crate::settings::{ConfigStep, TargetState, config_row};
 use crate::{Command, NodeStatus};
 
 pub(super) const WORKLOADS: &[Workload] =

@@ -12,9 +12,9 @@ use super::fleet::{self, DEFAULT, Process, Set};
 use super::recorder::{Recorder, Workload, node, table};
 use super::rollouts;
 use crate::Command;
-use crate::change::{CatalogChange, Nodes};
-use crate::config::{CHANGES_MAX, ConfigIntent};
-use crate::rbac::{Kind, Privilege, Scope};
+use crate::access::{Kind, Privilege, Scope};
+use crate::apply::change::{CatalogChange, Nodes};
+use crate::settings::{CHANGES_MAX, ConfigIntent};
 
 pub(super) const WORKLOADS: &[Workload] = &[
     value_survives_deploys_that_reject_it,

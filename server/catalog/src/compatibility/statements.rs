@@ -13,8 +13,8 @@ use super::access::{by, create, grant, names, select};
 use super::pushes::one;
 use super::recorder::{Recorder, Workload, table};
 use super::{config, history, rules};
-use crate::change::CatalogChange;
-use crate::rbac::{self, AccountChange, ActiveRoles, Privilege};
+use crate::access::{self, AccountChange, ActiveRoles, Privilege};
+use crate::apply::change::CatalogChange;
 use crate::{Command, State};
 
 pub(super) const WORKLOADS: &[Workload] = &[views, kills, audit_log, events, authorization, upgrade];
@@ -88,9 +88,9 @@ fn kills(log: &mut Recorder) {
 }
 
 fn audit_log(log: &mut Recorder) {
-    let role = audited("CREATE ROLE", false, log.keyed(create(rbac::Kind::Role, "r")));
+    let role = audited("CREATE ROLE", false, log.keyed(create(access::Kind::Role, "r")));
     (0..2).for_each(|_| log.apply(role.clone()));
-    log.apply(audited("refused", false, log.keyed(create(rbac::Kind::Role, "r"))));
+    log.apply(audited("refused", false, log.keyed(create(access::Kind::Role, "r"))));
     log.apply(audited("denied", false, by("unknown", log.stored(kill()))));
     log.apply(audited("KILL", true, by("root", log.stored(kill()))));
     config::publish(log, "a", &[["k", "1", "text"]]);
@@ -126,7 +126,7 @@ fn events(log: &mut Recorder) {
 
 /// Every statement of level 2 by users with different privileges.
 fn authorization(log: &mut Recorder) {
-    log.change(create(rbac::Kind::User, "plain is_reader is_operator is_admin of_nodes of_connections of_table"));
+    log.change(create(access::Kind::User, "plain is_reader is_operator is_admin of_nodes of_connections of_table"));
     for role in ["reader", "operator", "admin"] {
         log.change(grant(&[], role, &format!("is_{role}")));
     }
@@ -154,7 +154,7 @@ fn authorization(log: &mut Recorder) {
         let (roles, command) = (ActiveRoles::Only(names(roles)), Box::new(log.stored(kill())));
         log.apply(Command::By { user: "is_admin".parse().unwrap(), roles, command });
     }
-    let drop = AccountChange::Drop { names: names("of_table"), kind: rbac::Kind::User, if_exists: false };
+    let drop = AccountChange::Drop { names: names("of_table"), kind: access::Kind::User, if_exists: false };
     log.change(CatalogChange::Account(drop));
 }
 

@@ -8,7 +8,7 @@ use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{DeclareTypes, EndSession, ReserveTable, SetTableKeys, TableKeys};
 
 use super::recorder::{Recorder, Workload, node, table};
-use crate::change::CatalogChange;
+use crate::apply::change::CatalogChange;
 use crate::{Command, Outcome};
 
 pub(super) const WORKLOADS: &[Workload] = &[declared_types, restarts, named_keys, reservation];

@@ -6,7 +6,7 @@ use unum_proto::stored::ReportDetails;
 
 use super::config::{self, proposal, report, set, step, wish};
 use super::recorder::{Recorder, Workload, node, table};
-use crate::config::{ConfigIntent, ConfigStep, Setting};
+use crate::settings::{ConfigIntent, ConfigStep, Setting};
 use crate::{Command, Outcome};
 
 pub(super) const WORKLOADS: &[Workload] = &[

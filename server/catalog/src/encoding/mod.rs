@@ -1,8 +1,6 @@
-//! The stored formats of the state and of pushes, and the state hash. Released formats must not change.
+//! The stored formats of the state, and the state hash. Released formats must not change.
 
 pub(crate) mod compression;
-pub mod format_1;
-pub(crate) mod push_encoding;
 pub(crate) mod record;
 pub(crate) mod record_kind;
 pub(crate) mod record_map;

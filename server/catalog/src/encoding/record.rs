@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 use unum_proto::model::{ChangeId, NodeDescription, NodeKey, PackedRows, TableName, UserName, Who};
 use unum_proto::stored::{Collector, Kill, Level, PublisherIdentity, Refusals, Rollout, TargetDetails, View};
 
-use crate::config::{ConfigRecord, ConfigRecordKey, Setting};
+use crate::access::{Account, EnrolmentGrant, TokenHash};
 use crate::encoding::record_kind::{
     ACCOUNT, CHANGE_KEY, COLLECTOR, CONFIG, HISTORY, KILL, LEVEL, NODE, PIECE, PUBLISHER, PUBLISHER_IDENTITY, REFUSALS,
     REVOKED, ROLLOUT, RULES, SCHEMA, SNAPSHOT, TARGET_DETAILS, TOKEN, UNFINISHED, UNUSED, VIEW,
 };
 use crate::encoding::state_hash::Hashed;
 use crate::history::{HistoryKey, HistoryRecord};
-use crate::rbac::{Account, EnrolmentGrant, TokenHash};
 use crate::rules::{RuleKey, RuleRecord};
+use crate::settings::{ConfigRecord, ConfigRecordKey, Setting};
 use crate::{
     KnownSchema, Node, NodeStatus, Piece, Provenance, Publisher, Snapshot, StoredRows, Unused, UploadProgress,
 };

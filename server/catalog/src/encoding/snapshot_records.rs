@@ -6,11 +6,11 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use unum_proto::model::TableName;
 
-use crate::columnar::chunks::Chunks;
+use crate::access::AUDIT_TABLE;
 use crate::encoding::state_hash::Part;
-use crate::rbac::AUDIT_TABLE;
-use crate::segments::RestoredPieces;
-use crate::{Hashed, Record, RecordKey, RecordRef, State, Table, config, invariants};
+use crate::tables::columnar::chunks::Chunks;
+use crate::tables::segments::RestoredPieces;
+use crate::{Hashed, Record, RecordKey, RecordRef, State, Table, invariants, settings};
 
 /// Inserts a record and returns its contribution to the state hash and size.
 fn put<K: Ord + Clone, T>(
@@ -163,7 +163,7 @@ impl State {
                     added
                 }
                 (RecordKey::Config(key), Record::Config(record)) if record.belongs_to(&key) => {
-                    let added = config::part_of(&key, &record);
+                    let added = settings::part_of(&key, &record);
                     state.set_config(&key, Some(record));
                     added
                 }

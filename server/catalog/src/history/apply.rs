@@ -12,9 +12,9 @@ use unum_proto::stored::{AlterHistory, CreateBaseline, DropBaseline, HistoryChan
 
 use super::{BLOCK_SAMPLES, Baseline, DAY_S, History, HistoryKey, HistoryRecord, Policy, Sample, block_of, samples_of};
 use crate::TABLES_MAX;
-use crate::apply::Transition;
-use crate::change::Changed;
-use crate::rbac::AUDIT_TABLE;
+use crate::access::AUDIT_TABLE;
+use crate::apply::change::Changed;
+use crate::transition::Transition;
 
 /// The maximum number of samples in the index. Beyond this, the oldest block expires early.
 pub const SAMPLES_MAX: usize = 100_000;

@@ -20,7 +20,7 @@ pub use unum_proto::stored::{Baseline, HistoryPolicy as Policy, Sample};
 
 pub use self::apply::{BASELINES_MAX, LOST_PER_COMMAND_MAX, SAMPLES_MAX};
 pub use self::record::{HistoryKey, HistoryRecord};
-use crate::rbac::{Denied, Privilege, Rights};
+use crate::access::{Denied, Privilege, Rights};
 use crate::{Hashed, KnownSchema, State};
 
 /// The number of consecutive samples in a block. A block is sealed and expired as a whole.

@@ -5,8 +5,8 @@ use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{AlterHistory, CreateBaseline, DropBaseline, HistoryChange, SampleRange, TableNames};
 
 use super::*;
-use crate::change::{CatalogChange, Changed};
-use crate::rbac::{self, AccountChange, ActiveRoles};
+use crate::access::{self, AccountChange, ActiveRoles};
+use crate::apply::change::{CatalogChange, Changed};
 use crate::{Command, Outcome, Record, StampedPush};
 
 const MINUTE_US: i64 = 60_000_000;
@@ -239,7 +239,7 @@ fn history_changes_check_the_feature_level_and_user_privileges() {
     assert_eq!(old.state.hash(), 0);
 
     let mut catalog = Catalog::new();
-    let (names, kind) = (vec!["ann".parse().unwrap()], rbac::Kind::User);
+    let (names, kind) = (vec!["ann".parse().unwrap()], access::Kind::User);
     let create = AccountChange::Create { names, kind, if_not_exists: false, password: None };
     catalog.apply(Command::Change { at_us: 0, change_key: "user".into(), change: CatalogChange::Account(create) });
     let command = Box::new(catalog.command(retention(1)));

@@ -7,17 +7,19 @@
 //!   encoding of commands.
 //! - `config`: the rules for settings that level 5 has replaced, and the conversion of their records.
 //! - `refusals`: the texts that level 1 stores.
+//! - [`format_1`]: the conversion of the first data format.
 //! - `builtin_rules`: the built-in rules that each level has added.
 
 mod builtin_rules;
 mod config;
+pub mod format_1;
 pub(crate) mod refusals;
 
 use unum_proto::model::FeatureLevel;
 
 pub use self::builtin_rules::level_of_builtin_rule;
 pub(crate) use self::config::HeldTypeValues;
-use crate::apply::Transition;
+use crate::transition::Transition;
 use crate::{Command, State};
 
 /// The behavior of `apply` at one feature level.

@@ -2,7 +2,7 @@
 
 use unum_proto::stored::RefusalCode;
 
-use crate::refusal::wording;
+use crate::nodes::refusal::wording;
 use crate::{StampedPush, State};
 
 /// Whether the content hash of `stamped` covers the wording of its refusals: at level 1, and for the retry of a push

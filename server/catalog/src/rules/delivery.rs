@@ -6,7 +6,7 @@ use prost::Message;
 use unum_proto::stored::{Delivered, Delivery};
 
 use super::{RuleKey, RuleRecord, Rules};
-use crate::apply::Transition;
+use crate::transition::Transition;
 
 /// The maximum number of delivery records. Beyond this, the least recently updated record is deleted, which cleans up
 /// after removed destinations.

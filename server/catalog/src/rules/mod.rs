@@ -29,7 +29,7 @@ use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters, RuleRow, Severit
 pub use self::incidents::{Explanations, INCIDENT_RULE, incident_details};
 pub use self::record::{RuleKey, RuleRecord};
 use crate::State;
-use crate::rbac::{Denied, Privilege, Rights, TableVisibility};
+use crate::access::{Denied, Privilege, Rights, TableVisibility};
 
 /// Maximum number of rules in a catalog.
 pub const RULES_MAX: usize = 200;

@@ -6,8 +6,8 @@ use prost::Message;
 use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters};
 
 use super::Rules;
-use crate::apply::Transition;
 use crate::encoding::state_hash::{Part, part_of};
+use crate::transition::Transition;
 
 const COUNTERS: u8 = b'c';
 const RULE: u8 = b'r';

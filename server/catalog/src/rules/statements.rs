@@ -7,9 +7,9 @@ use unum_proto::stored::{CreateRule, DropRule, EnableRule, Finding, Rule, RuleCh
 
 use super::incidents::declared_severity;
 use super::{ANY_TABLE, RULES_MAX, TEXT_BYTES_MAX, is_visible};
-use crate::apply::Transition;
-use crate::rbac::ActiveRoles;
-use crate::views::DEFINITION_BYTES_MAX;
+use crate::access::ActiveRoles;
+use crate::tables::views::DEFINITION_BYTES_MAX;
+use crate::transition::Transition;
 
 const NAME_BYTES_MAX: usize = 64;
 const FOR_S_MAX: u64 = 7 * 24 * 3600;

@@ -9,7 +9,7 @@ use unum_proto::stored::{
 };
 
 use super::*;
-use crate::change::Changed;
+use crate::apply::change::Changed;
 use crate::{Command, Outcome, Record};
 
 const SECOND: i64 = 1_000_000;

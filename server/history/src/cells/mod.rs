@@ -41,8 +41,9 @@ pub(crate) fn patch_fields<'a>(columns: impl IntoIterator<Item = &'a Column>) ->
 }
 
 fn fields<'a>(definitions: impl IntoIterator<Item = (&'a str, DataType)>) -> Fields {
-    let field =
-        |(name, data_type)| unum_catalog::columnar::field(&format!("{CELL_PREFIX}{name}"), stored_type(data_type), "");
+    let field = |(name, data_type)| {
+        unum_catalog::tables::columnar::field(&format!("{CELL_PREFIX}{name}"), stored_type(data_type), "")
+    };
     definitions.into_iter().map(field).collect()
 }
 

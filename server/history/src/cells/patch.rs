@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 use unum_proto::model::{DataType, TableSchema, ValueRef};
 
 use super::{difference, stored_type};

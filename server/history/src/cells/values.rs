@@ -9,7 +9,7 @@ use arrow::array::{
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType as ArrowType, Float64Type, Int64Type, TimestampMicrosecondType, UInt64Type,
 };
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 use unum_proto::model::DataType;
 
 use super::add_difference;

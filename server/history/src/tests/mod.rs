@@ -10,9 +10,9 @@ mod workload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use unum_catalog::columnar::chunks::chunks;
-use unum_catalog::columnar::cluster_schema;
 use unum_catalog::history::block_of;
+use unum_catalog::tables::columnar::chunks::chunks;
+use unum_catalog::tables::columnar::cluster_schema;
 use unum_catalog::{Node, Provenance, State};
 use unum_proto::model::{TableName, ValueRef};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::{FutureExt, stream};
 use openraft::EntryPayload;
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
-use unum_catalog::config::{Assignment, ConfigIntent, ConfigProposal, ConfigStep};
+use unum_catalog::settings::{Assignment, ConfigIntent, ConfigProposal, ConfigStep};
 use unum_catalog::{Command, StampedPush};
 use unum_proto::model::{
     CONFIG_TABLE, ChangeId, ConfigOutcome, ConfigReport, DataType, FeatureLevel, NodeDescription, NodeKey, Push,

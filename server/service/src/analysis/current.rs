@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use unum_catalog::pushed_rows;
 use unum_catalog::rules::INCIDENT_RULE;
+use unum_catalog::tables::pushed_rows;
 use unum_catalog::{Node, NodeStatus, State};
 use unum_common::clock;
 use unum_proto::stored::{Finding, RuleStatus, Severity};

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use unum_catalog::Proposal;
 /// The name of the audit table.
-pub(crate) use unum_catalog::rbac::AUDIT_TABLE as TABLE;
-use unum_catalog::rbac::Denied;
+pub(crate) use unum_catalog::access::AUDIT_TABLE as TABLE;
+use unum_catalog::access::Denied;
 use unum_common::clock;
 use unum_common::rate_limit::RateLimiter;
 use unum_proto::model::{Invalid, Kept, Principal, Push, Row, TableSnapshot, Who};

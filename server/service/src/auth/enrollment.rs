@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::RngCore;
+use unum_catalog::access::{ActiveRoles, Denied, EnrolmentGrant, TokenHash};
 use unum_catalog::change::CatalogChange;
-use unum_catalog::rbac::{ActiveRoles, Denied, EnrolmentGrant, TokenHash};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_common::rate_limit::RateLimiter;

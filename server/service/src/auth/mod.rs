@@ -1,6 +1,6 @@
 //! Authentication: password login, certificate enrollment and renewal, and the caller's identity.
 //!
-//! Accounts and privileges are defined in `unum_catalog::rbac`.
+//! Accounts and privileges are defined in `unum_catalog::access`.
 
 pub mod certificate_renewal;
 pub mod enrollment;

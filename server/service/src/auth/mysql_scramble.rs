@@ -6,7 +6,7 @@
 
 use sha1::{Digest, Sha1};
 use sha2::Sha256;
-use unum_catalog::rbac::password::is_same;
+use unum_catalog::access::password::is_same;
 
 /// Bytes of a salt.
 pub const SALT_BYTES: usize = 20;

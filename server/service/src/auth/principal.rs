@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::State;
-use unum_catalog::rbac::{ActiveRoles, Denied, Rights};
+use unum_catalog::access::{ActiveRoles, Denied, Rights};
 use unum_proto::model::{NodeKey, Principal, QueryId, Who};
 use unum_raft::{BarrierError, Group, ProposeError};
 

@@ -17,7 +17,7 @@ pub mod raft_status;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use unum_catalog::columnar::converted;
+use unum_catalog::tables::columnar::converted;
 use unum_host::collect::PUBLISHED_TABLES;
 use unum_proto::model::{
     CONFIG_COLUMNS, CONFIG_TABLE, Column, ColumnName, DataType, Push, REPLICA_TYPE, ReplicaId, TableName, TableRefusal,

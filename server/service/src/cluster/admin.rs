@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use unum_catalog::rbac::{ActiveRoles, Denied, Privilege};
+use unum_catalog::access::{ActiveRoles, Denied, Privilege};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{Change, ChangeRequest, MemberStatus, Principal, ReplicaStatus, Who};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use unum_catalog::State;
-use unum_catalog::rbac::{ActiveRoles, Denied, Privilege};
+use unum_catalog::access::{ActiveRoles, Denied, Privilege};
 use unum_proto::model::Principal;
 use unum_raft::{BarrierError, Content, Group};
 use unum_sdk::backup::Header;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
-use unum_catalog::rbac::{ActiveRoles, Privilege};
+use unum_catalog::access::{ActiveRoles, Privilege};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{Build, FeatureLevel, MemberVersion, Principal, UpgradeStatus};

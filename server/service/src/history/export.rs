@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use unum_catalog::State;
+use unum_catalog::access::{ActiveRoles, Denied, Privilege};
 use unum_catalog::history::{History, block_of};
-use unum_catalog::rbac::{ActiveRoles, Denied, Privilege};
 use unum_proto::model::Principal;
 use unum_raft::BarrierError;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use unum_catalog::State;
 use unum_catalog::history::History;
-use unum_catalog::pushed_rows;
+use unum_catalog::tables::pushed_rows;
 use unum_common::{clock, ticker};
 use unum_proto::stored::history_step::Kind as Step;
 

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unum_catalog::{NodeStatus, pushed_rows};
+use unum_catalog::NodeStatus;
+use unum_catalog::tables::pushed_rows;
 use unum_proto::model::{DataType, NodeKey, StoredColumn, StoredTable, TableName};
 use unum_raft::ProposeError;
 

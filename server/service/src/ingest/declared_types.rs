@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use unum_catalog::columnar::narrowed;
+use unum_catalog::tables::columnar::narrowed;
 use unum_catalog::{Proposal, State, Table};
 use unum_common::clock;
 use unum_proto::model::{

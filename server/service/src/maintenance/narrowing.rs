@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use unum_catalog::columnar::chunks;
+use unum_catalog::tables::columnar::chunks;
 use unum_catalog::{Proposal, SchemaObject, State};
 use unum_common::disk::DiskSpace;
 use unum_common::{clock, ticker};

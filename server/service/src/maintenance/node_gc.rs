@@ -4,8 +4,8 @@
 
 use std::time::{Duration, Instant};
 
+use unum_catalog::access::ActiveRoles;
 use unum_catalog::past::node_epoch;
-use unum_catalog::rbac::ActiveRoles;
 use unum_catalog::{Node, NodeStatus, Proposal, State};
 use unum_common::disk::DiskSpace;
 use unum_common::tunable::Tunable;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use unum_catalog::access::{Denied, Rights};
 use unum_catalog::change::{CatalogChange, Changed};
-use unum_catalog::rbac::{Denied, Rights};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{ReplicaId, Who};

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unum_catalog::{State, collectors};
+use unum_catalog::State;
+use unum_catalog::tables::collectors;
 use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey};
 use unum_proto::stored::change::Kind;
 use unum_sql::Read;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, RecordBatch};
 use tokio::time::Instant;
-use unum_catalog::config::{
+use unum_catalog::access::{Privilege, Rights, Scope};
+use unum_catalog::settings::{
     Assignment, ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, ConfigStep, Sealer, config_rows,
 };
-use unum_catalog::rbac::{Privilege, Rights, Scope};
 use unum_catalog::{NodeStatus, Proposal, State};
 use unum_common::clock;
 use unum_proto::model::secrets::MASK;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use unum_catalog::config::rollout::reason_of;
-use unum_catalog::config::{Phase, Setting, Target, TargetState};
-use unum_catalog::pushed_rows::rows;
+use unum_catalog::settings::rollout::reason_of;
+use unum_catalog::settings::{Phase, Setting, Target, TargetState};
+use unum_catalog::tables::pushed_rows::rows;
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::schemas::current::SOURCE_PROBLEMS;

@@ -1,8 +1,8 @@
 //! Settings that would make a database delete data, which no rollback brings back.
 
 use unum_catalog::State;
-use unum_catalog::config::Assignment;
-use unum_catalog::pushed_rows::rows;
+use unum_catalog::settings::Assignment;
+use unum_catalog::tables::pushed_rows::rows;
 use unum_proto::model::{NodeKey, ValueRef};
 
 use crate::error::Error;

@@ -1,7 +1,7 @@
 //! Warnings about privileges that have no effect.
 
 use unum_catalog::State;
-use unum_catalog::rbac::{AccountChange, Privilege, Tables};
+use unum_catalog::access::{AccountChange, Privilege, Tables};
 
 /// Returns warnings about privileges that have no effect. The grantor holds each privilege, so the warnings leak no
 /// information.

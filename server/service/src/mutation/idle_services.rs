@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use unum_catalog::State;
-use unum_catalog::config::{Assignment, Sealer};
+use unum_catalog::settings::{Assignment, Sealer};
 use unum_proto::model::{ChangeId, NodeName};
 use unum_proto::stored::Declaration;
 use unum_sql::configure::NodeSelector;

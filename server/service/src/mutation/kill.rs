@@ -1,10 +1,10 @@
-//! `KILL … ON NODE`: commits a kill request and waits for the agent's report. See [`unum_catalog::kills`].
+//! `KILL … ON NODE`: commits a kill request and waits for the agent's report. See [`unum_catalog::tables::kills`].
 
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
-use unum_catalog::kills::{self, CLAIM_WITHIN};
-use unum_catalog::rbac::{Rights, TableVisibility};
+use unum_catalog::access::{Rights, TableVisibility};
+use unum_catalog::tables::kills::{self, CLAIM_WITHIN};
 use unum_catalog::{Proposal, State};
 use unum_common::clock;
 use unum_proto::model::kill::ACT_WITHIN;

@@ -37,7 +37,7 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use unum_catalog::Proposal;
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_common::clock;
 use unum_common::text::hex;
 use unum_proto::model::limits::CHANGE_KEY_CHARS_MAX;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use unum_catalog::config::rollout::{encode_proposal, is_active};
-use unum_catalog::pushed_rows::rows;
-use unum_catalog::rbac::TableVisibility;
+use unum_catalog::access::TableVisibility;
 use unum_catalog::rules::is_visible;
+use unum_catalog::settings::rollout::{encode_proposal, is_active};
+use unum_catalog::tables::pushed_rows::rows;
 use unum_catalog::{Command, Proposal, State};
 use unum_common::clock;
 use unum_proto::model::{ChangeId, NodeKey};

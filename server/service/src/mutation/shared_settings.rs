@@ -1,7 +1,7 @@
 //! Settings that all servers of a monitored cluster share, such as TiDB's global variables.
 
 use unum_catalog::State;
-use unum_catalog::config::Assignment;
+use unum_catalog::settings::Assignment;
 use unum_proto::model::config::{CLUSTER_NODE_LABEL, SHARED_SETTING};
 use unum_proto::model::{CONFIG_TABLE, NodeKey, TableName, ValueRef};
 

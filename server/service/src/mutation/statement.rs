@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use unum_catalog::access::{AccountChange, Denied, Rights};
 use unum_catalog::change::CatalogChange;
-use unum_catalog::rbac::{AccountChange, Denied, Rights};
-use unum_catalog::{Proposal, State, rules, views};
+use unum_catalog::tables::views;
+use unum_catalog::{Proposal, State, rules};
 use unum_proto::model::{Change, ChangeRequest, Diagnostic, NodeKey, Principal};
 use unum_proto::stored::{RecordEvent, RuleChange, change, rule_change};
 use unum_raft::ProposeError;

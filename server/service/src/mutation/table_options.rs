@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::table_options::permit;
-use unum_catalog::{State, pushed_rows};
+use unum_catalog::State;
+use unum_catalog::tables::pushed_rows;
+use unum_catalog::tables::table_options::permit;
 use unum_proto::stored::ReserveTable;
 use unum_proto::stored::change::Kind;
 use unum_sql::statement::alter_table::OptionsChange;

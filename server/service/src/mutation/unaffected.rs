@@ -1,8 +1,8 @@
 //! Warnings for statements that succeed, but leave something in place that their names suggest they change.
 
 use unum_catalog::State;
+use unum_catalog::access::{AccountChange, ActiveRoles};
 use unum_catalog::change::{CatalogChange, Nodes};
-use unum_catalog::rbac::{AccountChange, ActiveRoles};
 use unum_proto::model::config::IN_MEMORY_LABEL;
 use unum_proto::model::{Principal, UserName, Who};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::State;
-use unum_catalog::collectors::is_target;
+use unum_catalog::tables::collectors::is_target;
 use unum_proto::model::{NodeKey, Principal};
 use unum_proto::stored::CollectorDefinition;
 use unum_raft::{Group, NodeUpdates, ProposeError};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use unum_catalog::change::CatalogChange;
-use unum_catalog::config::Setting;
+use unum_catalog::settings::Setting;
 use unum_catalog::{Proposal, State, TTLS_UNTIL_DOWN};
 use unum_common::clock;
 use unum_proto::model::{ChangeId, ConfigReports, DesiredValue, FeatureLevel, NodeKey, Principal, ReportDetails};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::time::Instant;
-use unum_catalog::pace::UNPACED_PERCENT;
+use unum_catalog::nodes::pace::UNPACED_PERCENT;
 use unum_catalog::{NodeStatus, Proposal, State};
 use unum_common::{clock, run_queue, ticker};
 use unum_proto::stored::change::Kind;

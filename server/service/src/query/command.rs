@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use unum_catalog::State;
-use unum_catalog::rbac::{Privilege, Rights};
+use unum_catalog::access::{Privilege, Rights};
 use unum_proto::model::{Diagnostic, QueryId, SqlSession};
 use unum_raft::transport::Kill;
 use unum_sql::statement::NewSession;

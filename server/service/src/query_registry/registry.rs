@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use unum_catalog::State;
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_common::clock;
 use unum_common::tunable::Tunable;
 use unum_proto::model::{Invalid, QueryId, ReplicaId, Row, TableSnapshot};

@@ -10,8 +10,8 @@ use arrow::error::ArrowError;
 use async_trait::async_trait;
 use tokio::sync::Semaphore;
 use unum_catalog::State;
-use unum_catalog::pushed_rows;
-use unum_catalog::rbac::{Denied, Rights};
+use unum_catalog::access::{Denied, Rights};
+use unum_catalog::tables::pushed_rows;
 use unum_proto::model::{NodeKey, Principal, Query, SqlSession, Who};
 use unum_proto::schemas::measures::Measure;
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::config::{Setting, Target};
-use unum_catalog::rbac::Rights;
+use unum_catalog::State;
+use unum_catalog::access::Rights;
 use unum_catalog::rules::is_visible;
-use unum_catalog::{State, pushed_rows};
+use unum_catalog::settings::{Setting, Target};
+use unum_catalog::tables::pushed_rows;
 use unum_common::clock;
 use unum_proto::model::{CONFIG_TABLE, NodeKey};
 use unum_proto::stored::{Finding, RuleDefinition, RuleStatus, Severity};

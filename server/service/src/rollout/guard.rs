@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use tokio::time::Instant;
-use unum_catalog::config::rollout::EVIDENCE_MAX;
-use unum_catalog::rbac::Rights;
+use unum_catalog::access::Rights;
+use unum_catalog::settings::rollout::EVIDENCE_MAX;
 use unum_common::clock;
 use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutAction, RolloutEvidence, RolloutState};
 use unum_raft::Group;

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use unum_catalog::NodeStatus;
-use unum_catalog::config::{Setting, Target, TargetState, config_row};
-use unum_catalog::pushed_rows::rows;
+use unum_catalog::settings::{Setting, Target, TargetState, config_row};
+use unum_catalog::tables::pushed_rows::rows;
 use unum_common::clock;
 use unum_proto::model::{ConfigOutcome, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::RolloutState;

@@ -39,7 +39,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use unum_catalog::config::rollout::is_active;
+use unum_catalog::settings::rollout::is_active;
 use unum_catalog::{Proposal, State};
 use unum_common::{clock, ticker};
 use unum_proto::model::ChangeId;

@@ -5,9 +5,9 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use unum_catalog::config::rollout::STAGES_MAX;
-use unum_catalog::config::{Database, Setting, Target, config_row};
-use unum_catalog::pushed_rows::rows;
+use unum_catalog::settings::rollout::STAGES_MAX;
+use unum_catalog::settings::{Database, Setting, Target, config_row};
+use unum_catalog::tables::pushed_rows::rows;
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{ChangeId, NodeKey, NodeName, ValueRef};
 use unum_proto::schemas::measures::HOT_STANDBY_LIMITS;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::NodeStatus;
-use unum_catalog::config::Database;
+use unum_catalog::settings::Database;
 use unum_proto::model::{NodeKey, NodeName};
 use unum_proto::stored::{ExitCounts, Exits};
 

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use unum_catalog::config::{Setting, Target, TargetState};
-use unum_catalog::pushed_rows;
+use unum_catalog::settings::{Setting, Target, TargetState};
+use unum_catalog::tables::pushed_rows;
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey};
 use unum_proto::stored::{Rollout, RolloutStage};

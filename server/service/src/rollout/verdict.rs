@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::config::{Setting, TargetState, config_row};
+use unum_catalog::settings::{Setting, TargetState, config_row};
 use unum_proto::model::NodeKey;
 
 use super::compare::Comparison;

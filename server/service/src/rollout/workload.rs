@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use unum_catalog::config::rollout::EVIDENCE_MAX;
+use unum_catalog::settings::rollout::EVIDENCE_MAX;
 use unum_proto::model::NodeKey;
 
 use super::batch::{Batch, Timeline};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use tokio::sync::OnceCell;
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 use unum_dialect::value::Value;
 use unum_dialect::warnings;
 use unum_proto::model::{Diagnostic, DiagnosticCode, Row, ValueRef};

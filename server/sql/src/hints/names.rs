@@ -1,7 +1,7 @@
 //! Remedies for unknown schemas, tables, columns and functions.
 
 use datafusion::common::Column;
-use unum_catalog::rbac::AUDIT_TABLE;
+use unum_catalog::access::AUDIT_TABLE;
 use unum_dialect::error_messages::RENAMED;
 use unum_dialect::suggest;
 use unum_dialect::syntax::names::{

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::execution::memory_pool::MemoryReservation;
+use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::history::Sample;
-use unum_catalog::rbac::AUDIT_TABLE;
 use unum_catalog::{Provenance, Record, RecordKey, Snapshot, State};
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use unum_dialect::warnings;

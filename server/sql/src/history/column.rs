@@ -9,7 +9,7 @@ use arrow::array::{
 use arrow::compute::concat;
 use arrow::datatypes::{DataType as ArrowType, Field};
 use arrow::error::ArrowError;
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 use unum_proto::model::{DataType, ValueRef};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 

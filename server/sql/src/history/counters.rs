@@ -1,6 +1,6 @@
 //! Which columns of a table are cumulative counters, and how their source behaves.
 
-use unum_catalog::table_options::TableKeys;
+use unum_catalog::tables::table_options::TableKeys;
 use unum_history::key_of;
 
 use super::visible_columns::Columns;

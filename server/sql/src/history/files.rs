@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
+use unum_catalog::access::TableVisibility;
 use unum_catalog::history::Sample;
-use unum_catalog::rbac::TableVisibility;
 use unum_history::{NodeFilter, NodeHistory, SampleRef, Scan, Store};
 use unum_proto::model::{NodeKey, TableName};
 

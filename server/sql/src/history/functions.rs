@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use unum_catalog::access::Denied;
 use unum_catalog::history::{History, Sample};
-use unum_catalog::producers::MARK_COLUMN;
-use unum_catalog::rbac::Denied;
-use unum_catalog::table_options::{TableOptions, keys_of};
-use unum_dialect::suggest;
+use unum_catalog::tables::producers::MARK_COLUMN;
+use unum_catalog::tables::table_options::{TableOptions, keys_of};
 use unum_dialect::syntax::names::cluster_table;
 use unum_dialect::value::Value;
-use unum_dialect::warnings;
+use unum_dialect::{suggest, warnings};
 use unum_history::key_of;
 use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::collectors::RUNS;

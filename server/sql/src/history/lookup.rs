@@ -1,6 +1,6 @@
 //! Finds the sampled tables and columns that a reader may see.
 
-use unum_catalog::rbac::TableVisibility;
+use unum_catalog::access::TableVisibility;
 use unum_dialect::syntax::names::cluster_table;
 use unum_proto::model::{CONFIG_TABLE, TableName};
 

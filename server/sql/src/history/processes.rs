@@ -4,7 +4,7 @@
 //! an interval in which one of them may have counted more than it pushed.
 
 use datafusion::common::HashMap;
-use unum_catalog::producers::Mark;
+use unum_catalog::tables::producers::Mark;
 use unum_proto::model::ValueRef;
 
 use super::column::{float, from_integer, integer};

@@ -10,8 +10,8 @@ use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, conjunction_opt, split_conjunction};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
-use unum_catalog::columnar::build;
 use unum_catalog::history::{History, Sample};
+use unum_catalog::tables::columnar::build;
 use unum_dialect::warnings;
 use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, NodeKey, ValueRef};
 

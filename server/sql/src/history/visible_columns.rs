@@ -1,7 +1,7 @@
 //! Looks up the columns of a sampled table, subject to the reader's privileges.
 
+use unum_catalog::access::Denied;
 use unum_catalog::history::History;
-use unum_catalog::rbac::Denied;
 use unum_proto::model::TableName;
 
 use super::types::{self, Ids, Stored};

@@ -1,6 +1,7 @@
 //! The columns that a rule reads, but that nodes no longer publish. They read as NULL, which would look like health.
 
-use unum_catalog::{NodeStatus, State, pushed_rows};
+use unum_catalog::tables::pushed_rows;
+use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{CLUSTER_PREFIX, NodeKey};
 use unum_proto::stored::{Finding, RuleStatus};
 

@@ -14,14 +14,14 @@
 //! -- nodes: ALL | TYPE tikv | NODE 'tikv/tikv_1'
 //! ```
 //!
-//! Names are kept as written. Authorization is in `unum_catalog::rbac`.
+//! Names are kept as written. Authorization is in `unum_catalog::access`.
 
 use std::collections::BTreeSet;
 
 use rand::distr::{Alphanumeric, SampleString};
 use sqlparser::tokenizer::Token;
-use unum_catalog::rbac::password::{SALT_CHARS, Verifier};
-use unum_catalog::rbac::{AccountChange, Granted, KINDS, Kind, Privilege, Scope, Tables};
+use unum_catalog::access::password::{SALT_CHARS, Verifier};
+use unum_catalog::access::{AccountChange, Granted, KINDS, Kind, Privilege, Scope, Tables};
 use unum_dialect::syntax::cursor::Cursor;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table, current_schema};
 use unum_dialect::variables;

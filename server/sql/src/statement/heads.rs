@@ -4,8 +4,8 @@
 //! the statement table in docs/SQL.md.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use unum_catalog::access::AccountChange;
 use unum_catalog::change::CatalogChange;
-use unum_catalog::rbac::AccountChange;
 use unum_dialect::syntax::cursor::Cursor;
 use unum_dialect::variables::Context;
 

@@ -2,7 +2,7 @@
 
 use sqlparser::ast::{Expr, LimitClause, Statement as Ast, Value};
 use sqlparser::tokenizer::{Token, Whitespace};
-use unum_catalog::views::DEFINITION_BYTES_MAX;
+use unum_catalog::tables::views::DEFINITION_BYTES_MAX;
 use unum_dialect::syntax::Tokens;
 use unum_dialect::syntax::cursor::Cursor;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use unum_catalog::collectors::is_target;
-use unum_catalog::{Node, NodeStatus, State, pushed_rows};
+use unum_catalog::tables::collectors::is_target;
+use unum_catalog::tables::pushed_rows;
+use unum_catalog::{Node, NodeStatus, State};
 use unum_dialect::syntax::names::INSPECTION;
 use unum_proto::model::{NodeDescription, NodeKey, TableName, ValueRef};
 use unum_proto::schemas::SOURCES;

@@ -2,7 +2,7 @@
 
 use std::hash::{Hash, Hasher};
 
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 
 use super::read_context::{ReadContext, Source};
 use super::warnings::reads;

@@ -16,8 +16,8 @@ use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::projection::ProjectionExec;
-use unum_catalog::columnar::chunks;
-use unum_catalog::columnar::chunks::ChunkView;
+use unum_catalog::tables::columnar::chunks;
+use unum_catalog::tables::columnar::chunks::ChunkView;
 use unum_proto::model::{CellsWriter, ValueRef};
 
 use super::parameter;

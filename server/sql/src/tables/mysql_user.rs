@@ -1,6 +1,6 @@
 //! `mysql.user`: accounts, for compatibility with MySQL tools.
 
-use unum_catalog::rbac::{Account, Kind, Privilege};
+use unum_catalog::access::{Account, Kind, Privilege};
 use unum_dialect::syntax::names::MYSQL;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use unum_catalog::Table;
-use unum_catalog::rbac::{ActiveRoles, Rights};
+use unum_catalog::access::{ActiveRoles, Rights};
 use unum_dialect::variables;
 use unum_proto::model::SqlSession;
 use unum_proto::stored::TableReference;

@@ -1,8 +1,8 @@
 //! Guarded rollouts, their stages and their evidence, in schema `inspection`.
 
 use unum_catalog::State;
-use unum_catalog::config::TargetState;
-use unum_catalog::config::rollout::reason_of;
+use unum_catalog::settings::TargetState;
+use unum_catalog::settings::rollout::reason_of;
 use unum_dialect::syntax::names::INSPECTION;
 use unum_proto::model::ChangeId;
 use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutEvidence, RolloutState};

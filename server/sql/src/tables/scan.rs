@@ -28,8 +28,9 @@ use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use futures::{Stream, TryStreamExt, stream};
-use unum_catalog::columnar::chunks;
-use unum_catalog::{State, Table, columnar};
+use unum_catalog::tables::columnar;
+use unum_catalog::tables::columnar::chunks;
+use unum_catalog::{State, Table};
 use unum_dialect::lower::BOOLEAN_COLUMN;
 
 use super::predicate::{equalities, string_literal};

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use unum_catalog::Hashed;
-use unum_catalog::rbac::Denied;
+use unum_catalog::access::Denied;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use unum_dialect::syntax::{Tokens, as_of};
 use unum_proto::stored;

@@ -7,7 +7,7 @@ use arrow::datatypes::SchemaRef;
 use futures::channel::mpsc;
 use futures::stream::{self, PollNext};
 use futures::{FutureExt, SinkExt, Stream, StreamExt};
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 use unum_history::Refused;
 use unum_proto::model::{Row, Value, ValueRef};
 

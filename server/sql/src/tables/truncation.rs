@@ -1,6 +1,6 @@
 //! Warnings about tables of which a source has published only a part.
 
-use unum_catalog::pushed_rows;
+use unum_catalog::tables::pushed_rows;
 use unum_proto::model::{Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::schemas::current::{self, SOURCE_PROBLEMS};
 

@@ -3,8 +3,9 @@
 //! Planning, scans, table listings and suggestions all resolve tables through [`ReadContext::source`] and [`ReadContext::table`].
 //! Objects that the user may not see are hidden from all of them, so system tables need no checks of their own.
 
-use unum_catalog::rbac::{AUDIT_TABLE, Denied, Privilege, Rights, Scope, TableVisibility};
-use unum_catalog::{Table, columnar};
+use unum_catalog::Table;
+use unum_catalog::access::{AUDIT_TABLE, Denied, Privilege, Rights, Scope, TableVisibility};
+use unum_catalog::tables::columnar;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, NodeName, TableName};
 use unum_proto::schemas::collectors::RUNS;

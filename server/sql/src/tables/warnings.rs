@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::physical_plan::ExecutionPlan;
-use unum_catalog::columnar::chunks;
+use unum_catalog::tables::columnar::chunks;
 use unum_catalog::{Node, NodeStatus, Table};
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};

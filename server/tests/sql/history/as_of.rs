@@ -1,6 +1,6 @@
 //! `AS OF`.
 
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_catalog::{Command, LivenessChange, NodeStatus};
 use unum_proto::model::{Kept, NodeKey, Value};
 use unum_proto::stored::history_change::Kind;

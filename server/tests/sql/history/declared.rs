@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_catalog::{Command, LivenessChange, NodeStatus, StampedPush};
 use unum_proto::model::{NodeDescription, NodeKey, Push, TableDeclaration, TableSnapshot};
 use unum_proto::stored::history_change;

@@ -1,6 +1,6 @@
 //! Current grants apply to past data.
 
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_sql::Error;
 
 use super::Replica;

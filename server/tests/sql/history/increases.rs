@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use unum_catalog::Command;
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_history::StoreKey;
 use unum_history::derived::Content;
 use unum_proto::stored::history_change::Kind;

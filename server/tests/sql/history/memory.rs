@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 use unum_proto::model::ValueRef;
 use unum_sql::{Error, QueryMemory, SYSTEM_TABLES, SharedMemory};
 

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use sqllogictest::DBOutput;
 use tempfile::TempDir;
-use unum_catalog::config::{Assignment, ConfigIntent, ConfigProposal};
+use unum_catalog::settings::{Assignment, ConfigIntent, ConfigProposal};
 use unum_catalog::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 use unum_client::Table;
 use unum_client::collect::PUBLISHED_TABLES;

@@ -10,9 +10,9 @@ use unum_proto::model::{
 };
 
 use super::*;
-use crate::change::CatalogChange;
-use crate::columnar::chunks::{chunks, whole_column};
-use crate::columnar::cluster_schema;
+use crate::apply::change::CatalogChange;
+use crate::tables::columnar::chunks::{chunks, whole_column};
+use crate::tables::columnar::cluster_schema;
 use crate::{Command, Outcome, Proposal};
 
 const TABLE: &str = "t";

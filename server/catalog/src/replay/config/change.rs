@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::stored::{ReportDetails, RolloutState};
 
-use crate::apply::Transition;
-use crate::change::Nodes;
-use crate::config::CHANGES_MAX;
-use crate::config::change::{ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, refused, too_many_changes};
-use crate::config::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Kind, Setting, Target, TargetState};
+use crate::apply::change::Nodes;
+use crate::settings::CHANGES_MAX;
+use crate::settings::change::{ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, refused, too_many_changes};
+use crate::settings::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Kind, Setting, Target, TargetState};
+use crate::transition::Transition;
 
 impl Transition<'_> {
     pub(crate) fn begin_at_level_4(&mut self, proposal: ConfigProposal) -> Result<ConfigDone, ConfigRefusal> {

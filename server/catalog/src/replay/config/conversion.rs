@@ -6,10 +6,10 @@ use unum_proto::model::{ChangeId, ConfigOutcome, MASK};
 use unum_proto::stored::{TypeValue, TypeValueState};
 
 use crate::State;
-use crate::apply::Transition;
-use crate::config::records::{ConfigRecord, ConfigRecordKey, Desired, Kind, Setting, Target, TargetState};
-use crate::config::rows::{config_row, default_of};
-use crate::config::type_values::common_values;
+use crate::settings::records::{ConfigRecord, ConfigRecordKey, Desired, Kind, Setting, Target, TargetState};
+use crate::settings::rows::{config_row, default_of};
+use crate::settings::type_values::common_values;
+use crate::transition::Transition;
 
 impl State {
     /// Whether a node's value only repeats what a change did to its type.

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use unum_proto::model::{ChangeId, ConfigOutcome, DesiredValue, NodeKey};
 
 use crate::State;
-use crate::apply::Transition;
-use crate::config::TARGETS_MAX;
-use crate::config::records::{ConfigRecord, ConfigRecordKey, Desired, Setting, Target, TargetState};
-use crate::config::rows::{config_row, config_rows};
+use crate::settings::TARGETS_MAX;
+use crate::settings::records::{ConfigRecord, ConfigRecordKey, Desired, Setting, Target, TargetState};
+use crate::settings::rows::{config_row, config_rows};
+use crate::transition::Transition;
 
 /// The number of removed nodes' targets that are deleted at once. Finding them scans the change, so that happens only
 /// once in this many new targets.

@@ -11,9 +11,9 @@ use unum_proto::model::{ChangeId, ConfigValue, NodeName};
 use unum_proto::stored::TargetDetails;
 
 use crate::State;
-use crate::apply::Transition;
-use crate::change::Nodes;
-use crate::config::records::{Kind, Setting};
+use crate::apply::change::Nodes;
+use crate::settings::records::{Kind, Setting};
+use crate::transition::Transition;
 
 /// The type values of each setting that outlast the limit on changes: the current one, and the one that its rollback
 /// restores.

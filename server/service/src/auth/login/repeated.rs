@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
-use unum_catalog::rbac::password::is_same;
+use unum_catalog::access::password::is_same;
 
 use crate::turns::{Queue, Turns};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use unum_catalog::State;
-use unum_catalog::rbac::Privilege;
+use unum_catalog::access::Privilege;
 use unum_proto::model::{Query, QueryId, ReplicaId, Value};
 use unum_sql::tables::tracking::Audience;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sqlparser::ast::{AssignmentTarget, Expr, Statement as Ast, TableFactor, UnaryOperator, Value, ValueWithSpan};
 use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
-use unum_catalog::config::rollout::STAGES_MAX;
+use unum_catalog::settings::rollout::STAGES_MAX;
 use unum_dialect::syntax::cursor::Cursor;
 use unum_dialect::variables::Context;
 use unum_dialect::{expr, rewrite};

@@ -1,6 +1,6 @@
 //! `information_schema.accounts`: users and roles.
 
-use unum_catalog::rbac::{Account, BUILT_IN, Kind};
+use unum_catalog::access::{Account, BUILT_IN, Kind};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

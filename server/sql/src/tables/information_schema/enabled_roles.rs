@@ -1,6 +1,6 @@
 //! `information_schema.enabled_roles`: the current user's active roles.
 
-use unum_catalog::rbac::ActiveRoles;
+use unum_catalog::access::ActiveRoles;
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{Row, UserName};
 use unum_proto::typed_rows;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use unum_catalog::rbac::{Account, BUILT_IN, Privilege, Scope};
+use unum_catalog::access::{Account, BUILT_IN, Privilege, Scope};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{ROOT, Row, UserName};
 use unum_proto::typed_rows;

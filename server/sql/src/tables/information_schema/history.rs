@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use unum_catalog::access::TableVisibility;
 use unum_catalog::history::{Baseline, History, Policy, Sample, samples_of};
-use unum_catalog::rbac::TableVisibility;
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{Row, TableName};
 use unum_proto::typed_rows;

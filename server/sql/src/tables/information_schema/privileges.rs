@@ -1,6 +1,6 @@
 //! `information_schema.privileges`: the privileges that can be granted.
 
-use unum_catalog::rbac::KINDS;
+use unum_catalog::access::KINDS;
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;

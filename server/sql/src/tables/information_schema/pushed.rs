@@ -1,7 +1,7 @@
 //! Fills TiDB-compatible tables from pushed tables, matching column names case-insensitively.
 
 use unum_catalog::Node;
-use unum_catalog::rbac::AUDIT_TABLE;
+use unum_catalog::access::AUDIT_TABLE;
 use unum_proto::model::{DataType, Row, TableName, Value};
 use unum_proto::schemas;
 

@@ -2,7 +2,7 @@
 //!
 //! The catalog stores them in one table with the replicas' audit entries. `cluster_audit_log` shows only the entries.
 
-use unum_catalog::rbac::AUDIT_TABLE;
+use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::{PackedRun, Table};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{DataType, NodeKey, REPLICA_TYPE, Row, TableName, Value};

@@ -1,7 +1,7 @@
 //! `information_schema.table_options`: the keys, counters and reservations of pushed tables.
 
-use unum_catalog::rbac::TableVisibility;
-use unum_catalog::table_options::{TableOptions, keys_of};
+use unum_catalog::access::TableVisibility;
+use unum_catalog::tables::table_options::{TableOptions, keys_of};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::TableName;
 use unum_proto::typed_rows;

@@ -8,9 +8,10 @@ mod view_columns;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
-use unum_catalog::columnar::chunks;
-use unum_catalog::rbac::AUDIT_TABLE;
-use unum_catalog::{Hashed, Node, NodeStatus, State, Table, columnar};
+use unum_catalog::access::AUDIT_TABLE;
+use unum_catalog::tables::columnar;
+use unum_catalog::tables::columnar::chunks;
+use unum_catalog::{Hashed, Node, NodeStatus, State, Table};
 use unum_dialect::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, listed_name};
 use unum_dialect::variables::Context;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 use unum_proto::model::{DataType, Row};
 
 use super::ReadContext;

@@ -10,7 +10,7 @@ use arrow::array::{ArrayRef, Scalar};
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_plan::ExecutionPlan;
 use parking_lot::Mutex;
-use unum_catalog::columnar;
+use unum_catalog::tables::columnar;
 pub use unum_dialect::running::Audience;
 use unum_dialect::running::{self, Running, Tracer};
 use unum_proto::model::TableName;

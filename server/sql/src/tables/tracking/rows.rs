@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt64Array};
-use unum_catalog::{NodeStatus, QuotaUsage, State, Table, columnar, differences};
+use unum_catalog::tables::columnar;
+use unum_catalog::{NodeStatus, QuotaUsage, State, Table, differences};
 use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
 
 use super::Tracked;

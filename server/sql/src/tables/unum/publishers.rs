@@ -1,6 +1,6 @@
 //! `unum.publishers`: the publisher that holds each node's lease, and any competing publisher.
 
-use unum_catalog::rbac::Privilege;
+use unum_catalog::access::Privilege;
 use unum_catalog::{AuthMethod, NodeStatus, Publisher, PublisherCredentials, State};
 use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::NodeKey;

@@ -1,7 +1,7 @@
 //! `unum.config_change_nodes`: the values that each change sets, and its progress on each node.
 
 use unum_catalog::State;
-use unum_catalog::config::{Setting, Target, TargetState, setting_facts};
+use unum_catalog::settings::{Setting, Target, TargetState, setting_facts};
 use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome};
 use unum_proto::typed_rows;

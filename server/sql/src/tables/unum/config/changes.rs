@@ -1,8 +1,8 @@
 //! `unum.config_changes`: all node configuration changes.
 
 use unum_catalog::State;
-use unum_catalog::config::{ConfigChange, Kind, Phase, Target, TargetState};
-use unum_catalog::rbac::TableVisibility;
+use unum_catalog::access::TableVisibility;
+use unum_catalog::settings::{ConfigChange, Kind, Phase, Target, TargetState};
 use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::stored::RolloutState;

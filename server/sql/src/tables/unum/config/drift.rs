@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::State;
-use unum_catalog::config::{ConfigRow, Database, Desired, Setting, TargetState, config_row, config_rows};
+use unum_catalog::settings::{ConfigRow, Database, Desired, Setting, TargetState, config_row, config_rows};
 use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_history::{Refused, Reservation};
 use unum_proto::model::secrets::is_secret;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::config::{Database, config_rows};
+use unum_catalog::settings::{Database, config_rows};
 use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, NodeKey};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::State;
-use unum_catalog::config::{Setting, pending_edits};
+use unum_catalog::settings::{Setting, pending_edits};
 use unum_proto::model::ChangeId;
 
 use super::shown;

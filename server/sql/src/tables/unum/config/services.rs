@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::State;
-use unum_catalog::config::{Phase, Setting, TargetState, TypeKey, config_row};
+use unum_catalog::settings::{Phase, Setting, TargetState, TypeKey, config_row};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, MASK, NodeKey, NodeName, Row};

@@ -1,0 +1,29 @@
+//! Pushed tables: their schemas, each node's rows, and what is defined on them.
+//!
+//! - `schema` and `widening`: columns and their types. `declared_types` has those that users have fixed.
+//! - `rows`, `segments` and `unchanged`: the ways in which a push stores rows. `stored` has their layouts.
+//! - [`columnar`] and [`pushed_rows`]: reading rows, as Arrow arrays or one by one.
+//! - `alter_table`, `drop_table` and `sweep`: changing and deleting tables.
+//! - [`table_options`] and [`producers`]: keys, counters, and the processes that count.
+//! - [`views`], [`collectors`] and [`kills`]: stored queries, and requests to end a session that a table shows.
+
+pub(crate) mod alter_table;
+pub mod collectors;
+pub mod columnar;
+pub(crate) mod declared_types;
+mod drop_table;
+pub mod kills;
+pub(crate) mod omitted_columns;
+pub mod producers;
+pub mod pushed_rows;
+pub(crate) mod rows;
+pub(crate) mod schema;
+pub(crate) mod segments;
+pub(crate) mod stored;
+mod sweep;
+pub mod table_options;
+mod unchanged;
+pub(crate) mod unused;
+pub(crate) mod usage;
+pub mod views;
+mod widening;
