@@ -11,7 +11,7 @@
 //! - [`State::hash`] is equal on all replicas at the same revision.
 //! - [`differences`] compares two states.
 //!
-//! The records are divided into areas: [`nodes`], [`access`], [`tables`], [`settings`], [`history`] and [`rules`].
+//! The records are divided into areas: [`access`], [`nodes`], [`tables`], [`history`], [`settings`] and [`rules`].
 //! `apply` dispatches commands, and has those that span several areas. `replay` has the behavior of earlier feature levels.
 //!
 //! This crate is independent of Raft, storage and SQL. A state is serialized through [`State::encoded_records`].
@@ -19,38 +19,41 @@
 pub mod access;
 mod affected;
 mod apply;
+pub mod change;
 mod command;
 #[cfg(test)]
 mod compatibility;
 pub mod differences;
 mod encoding;
 pub mod history;
-mod invariants;
 #[cfg(test)]
 mod model_tests;
 pub mod nodes;
 mod replay;
 pub mod rules;
+mod sample;
 pub mod settings;
 mod state;
 pub mod tables;
 mod transition;
 
 pub use affected::Affected;
-pub use apply::{Applied, change, past};
+pub use apply::{Applied, past};
 pub use command::delta::Deltas;
 pub use command::proposal::Proposal;
 pub use command::{Command, DecodeError, LivenessChange, Outcome, StampedPush, TooLarge};
-pub use encoding::record::{Record, RecordError, RecordKey, RecordRef};
 pub use encoding::state_hash::Hashed;
 pub use nodes::addresses::Addresses;
 pub use nodes::node::{Node, NodeStatus, Repeated, TTLS_UNTIL_DOWN};
 pub use nodes::publisher::{Publisher, Rival};
 pub use nodes::publisher_identity::{AuthMethod, PublisherCredentials};
+pub use nodes::records::NODES_MAX;
 pub use replay::{format_1, level_of_builtin_rule};
-pub use state::{NODES_MAX, Snapshot, State, TABLES_MAX, Table};
+pub use sample::SampleRecord;
+pub use state::State;
 pub use tables::schema::{ColumnFacts, KnownSchema, Widened};
 pub use tables::segments::{Abandoned, PackedRun, Piece, Pieces, Provenance, Unfinished, UploadProgress};
 pub use tables::stored::{ROW_BYTES, StoredRow, StoredRows};
+pub use tables::table::{Snapshot, TABLES_MAX, Table};
 pub use tables::unused::{SchemaObject, Unused};
 pub use tables::usage::QuotaUsage;

@@ -12,7 +12,7 @@ use unum_proto::model::{
     TableSchema, TableSnapshot,
 };
 
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 use crate::{Command, LivenessChange, NodeStatus, Outcome, StampedPush, State};
 
 /// One generated operation. Names and numbers come from small ranges, so that steps collide.
@@ -300,11 +300,6 @@ fn expect(model: &mut Model, revision: u64, step: &Step) -> Option<Accepted> {
     }
 }
 
-fn restored(state: &State) -> State {
-    let records = state.records().map(|(key, record)| (key, record.to_owned()));
-    State::restore(state.revision, records).unwrap()
-}
-
 proptest! {
     #[test]
     fn state_matches_the_model_before_and_after_a_restore(steps in steps(), cut in any::<prop::sample::Index>()) {
@@ -314,7 +309,7 @@ proptest! {
         let mut model = Model::default();
         for (position, step) in steps.iter().enumerate() {
             if position == cut {
-                copy = Some(restored(&state));
+                copy = Some(state.restored());
             }
             let revision = position as u64 + 1;
             let command = command(step, &model);
@@ -325,11 +320,12 @@ proptest! {
             };
             let expected = expect(&mut model, revision, step);
             let applied = state.apply(revision, command.clone());
+            prop_assert_eq!(state.check_invariants(), Ok(()));
             if let Some(copy) = &mut copy {
                 // A replica restored from a snapshot must have the same outcome and hash at every revision.
                 let again = copy.apply(revision, command);
                 prop_assert_eq!(&again.outcome, &applied.outcome);
-                prop_assert_eq!(copy.whole, state.whole);
+                prop_assert_eq!(copy.part(), state.part());
             }
             if let Outcome::Registered(outcome) = &applied.outcome {
                 prop_assert_eq!(outcome.as_ref().ok(), registered.as_ref());
@@ -345,8 +341,6 @@ proptest! {
                 }
             }
         }
-        prop_assert_eq!(restored(&state).whole, state.whole, "the incremental hash matches the recomputed one");
-        prop_assert_eq!(&restored(&state).addresses, &state.addresses);
         prop_assert_eq!(state.tables.len(), usize::from(model.is_table));
         for (node, known) in &model.nodes {
             let key = key(*node);

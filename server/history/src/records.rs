@@ -1,9 +1,9 @@
-//! Rebuilds the catalog records of one sample, from which `State::restore` makes a partial state.
+//! Rebuilds the catalog records of one sample, from which `State::of_sample` makes a partial state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::tables::producers::without_mark;
-use unum_catalog::{Piece, Provenance, Record, RecordKey, Snapshot};
+use unum_catalog::{Piece, Provenance, SampleRecord, Snapshot};
 use unum_proto::model::{NodeKey, PackedRowsBuilder, TableName};
 
 use crate::columns::{Reading, value};
@@ -20,7 +20,7 @@ const GROWTH_FACTOR: usize = 2;
 const RECORD_BYTES: usize = 512;
 
 impl Store {
-    /// Returns the records of the selected nodes and of their rows in some tables, in the order for `State::restore`.
+    /// Returns the records of the selected nodes and of their rows in some tables, in the order for `State::of_sample`.
     ///
     /// Queries show the same rows and provenance for the restored state as for the sampled one, but possibly in another
     /// order. Values have the types of the sample's schema. `memory` grows to account for the records.
@@ -34,7 +34,7 @@ impl Store {
         nodes: &NodeFilter,
         bytes_max: usize,
         memory: &mut Reservation,
-    ) -> Result<Vec<(RecordKey, Record)>> {
+    ) -> Result<Vec<SampleRecord>> {
         let nodes_table = nodes_table();
         let pushed: BTreeSet<&TableName> = tables.iter().filter(|table| **table != nodes_table).collect();
         let spans = {
@@ -47,7 +47,7 @@ impl Store {
             let table = span.table().name.clone();
             let mut reader = SpanReader::open(self, span, None, nodes, memory)?;
             if table != nodes_table {
-                records.push((RecordKey::Schema(table.clone()), Record::Schema(without_mark(&reader.schema))));
+                records.push(SampleRecord::Schema(without_mark(&reader.schema)));
             }
             while let Some((node, mut readings)) = reader.next_live_node()? {
                 let rows = NodeRows::read(&mut reader, &node, &mut readings, |row_bytes| {
@@ -59,7 +59,7 @@ impl Store {
                 })?;
                 if table == nodes_table {
                     let record = node_of(&node, &rows.snapshot.finish().to_rows().concat())?;
-                    records.push((RecordKey::Node(node), Record::Node(record)));
+                    records.push(SampleRecord::Node(record));
                 } else {
                     records.extend(rows.into_records(&node, &table, readings[0].came));
                 }
@@ -101,16 +101,16 @@ impl NodeRows {
     }
 
     /// The snapshot and, for an append-only table, one piece per push.
-    fn into_records(self, node: &NodeKey, table: &TableName, reading: Provenance) -> Vec<(RecordKey, Record)> {
+    fn into_records(self, node: &NodeKey, table: &TableName, reading: Provenance) -> Vec<SampleRecord> {
         let Provenance { collected_at_us, received_at_us, revision } = reading;
         let snapshot = Snapshot { rows: self.snapshot.finish().into(), collected_at_us, received_at_us, revision };
-        let mut records = vec![(RecordKey::Snapshot(node.clone(), table.clone()), Record::Snapshot(snapshot))];
+        let mut records = vec![SampleRecord::Snapshot(node.clone(), table.clone(), snapshot)];
         for (number, ((revision, received_at_us, collected_at_us), rows)) in (0..).zip(self.pushes) {
             let piece = Piece {
                 rows: rows.finish().into(),
                 came: Some(Provenance { collected_at_us, received_at_us, revision }),
             };
-            records.push((RecordKey::Piece(node.clone(), table.clone(), number), Record::Piece(piece)));
+            records.push(SampleRecord::Piece(node.clone(), table.clone(), number, piece));
         }
         records
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::product_code;
+use crate::{modules_in, product_code};
 
 /// Tests run in the package's directory.
 const SOURCE: &str = "../client/agent/src";
@@ -12,15 +12,6 @@ const LAYERS: [&[&str]; 5] =
     [&["setup"], &["runtime"], &["engines"], &["readers", "transaction", "config"], &["source"]];
 
 const DATABASE_KINDS: [&str; 7] = ["Mysql", "Postgres", "Redis", "Tidb", "Pd", "Tikv", "Prometheus"];
-
-/// The top-level modules that the code names, also in `crate::{a, b::c}`.
-fn modules_in(code: &str) -> Vec<&str> {
-    let paths = code.split("crate::").skip(1).flat_map(|rest| match rest.strip_prefix('{') {
-        Some(group) => group.split(';').next().unwrap_or_default().split(',').collect(),
-        None => vec![rest],
-    });
-    paths.filter_map(|path| path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next()).collect()
-}
 
 #[test]
 fn each_layer_uses_only_those_below_it() -> std::io::Result<()> {

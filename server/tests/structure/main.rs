@@ -1,6 +1,7 @@
 //! Structural checks that Cargo cannot make: the layers inside crates, old feature levels, and branching on message text.
 
 mod agent_layers;
+mod catalog_areas;
 mod floor;
 mod message_text;
 
@@ -28,6 +29,15 @@ fn product_code(directory: &Path) -> std::io::Result<Vec<(PathBuf, String)>> {
         }
     }
     Ok(files)
+}
+
+/// The top-level modules that the code names, also in `crate::{a, b::c}`.
+fn modules_in(code: &str) -> Vec<&str> {
+    let paths = code.split("crate::").skip(1).flat_map(|rest| match rest.strip_prefix('{') {
+        Some(group) => group.split(';').next().unwrap_or_default().split(',').collect(),
+        None => vec![rest],
+    });
+    paths.filter_map(|path| path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next()).collect()
 }
 
 /// The Rust files under `path` whose code contains `text`.

@@ -1,7 +1,6 @@
 //! Creating, altering and dropping users and roles, and changing their grants.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::UserName;
@@ -9,8 +8,15 @@ use unum_proto::model::UserName;
 use super::account::{Account, BUILT_IN, Kind, check_name};
 use super::password::Verifier;
 use super::privilege::{Privilege, Tables};
+use crate::State;
+use crate::encoding::codec::{Postcard, Text};
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
-use crate::{Hashed, State};
+
+record_map! {
+    /// Users and roles.
+    pub struct Accounts(RecordMap<b'a', UserName, Account, Text, Postcard>);
+}
 
 /// The maximum number of users and roles.
 pub(super) const ACCOUNTS_MAX: usize = 10_000;
@@ -303,13 +309,7 @@ impl Transition<'_> {
     }
 
     fn put_account(&mut self, name: UserName, account: Option<Account>) {
-        let account = account.map(|account| Arc::new(Hashed::account(&name, account)));
-        let added = account.as_ref().map(|account| account.part());
-        let before = match account {
-            Some(account) => self.state.accounts.insert(name, account),
-            None => self.state.accounts.remove(&name),
-        };
-        self.state.replaced(before.map(|before| before.part()), added);
+        self.state.accounts.put(name, account);
     }
 }
 
@@ -319,7 +319,7 @@ mod tests {
 
     use super::*;
     use crate::access::{ActiveRoles, Scope, TableVisibility};
-    use crate::apply::change::{CatalogChange, Changed};
+    use crate::change::{CatalogChange, Changed};
     use crate::{Command, Outcome};
 
     fn name(text: &str) -> UserName {
@@ -338,8 +338,8 @@ mod tests {
         let bytes = command.encode().unwrap();
         assert_eq!(Command::decode(&bytes).unwrap(), command);
         let outcome = state.apply_entry(revision, &bytes).unwrap().outcome;
-        let restored = State::restore(revision, state.records().map(|(key, record)| (key, record.to_owned()))).unwrap();
-        assert_eq!((restored.whole, &restored.accounts), (state.whole, &state.accounts));
+        let restored = state.restored();
+        assert_eq!(*restored.accounts, *state.accounts);
         match outcome {
             Outcome::Changed(changed) => changed,
             Outcome::Denied(why) => Err(why),
@@ -492,10 +492,10 @@ mod tests {
                 "roles cannot log in",
             ),
         ] {
-            let before = state.whole;
+            let before = state.part();
             let refused = ask(&mut state, "", change.clone()).expect_err(why);
             assert!(refused.contains(why), "{change:?}: {refused}");
-            assert_eq!(state.whole, before);
+            assert_eq!(state.part(), before);
         }
         ask(&mut state, "", grant(&[Privilege::Push(Scope::Type("tikv".parse().unwrap()))], &[], "a")).unwrap();
         assert_eq!(ask(&mut state, "", revoke(Privilege::Push(Scope::All))), Ok(Changed::Made));

@@ -5,7 +5,6 @@
 //! another use, unless the node's certificates were revoked in between.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{UserName, Who};
@@ -13,8 +12,15 @@ use unum_proto::pki::enrollment::EnrollmentScope;
 
 use super::privilege::{Privilege, Scope};
 use super::rights::{ActiveRoles, Denied, Rights};
+use crate::State;
+use crate::encoding::codec::Postcard;
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
-use crate::{Hashed, State};
+
+record_map! {
+    /// Enrollment tokens by their hashes.
+    pub struct Tokens(RecordMap<b'e', TokenHash, EnrolmentGrant, Postcard, Postcard>);
+}
 
 /// The maximum number of unexpired tokens.
 pub(super) const TOKENS_MAX: usize = 10_000;
@@ -144,13 +150,7 @@ impl Transition<'_> {
     }
 
     fn put_token(&mut self, hash: TokenHash, grant: Option<EnrolmentGrant>) {
-        let grant = grant.map(|grant| Arc::new(Hashed::token(hash, grant)));
-        let added = grant.as_ref().map(|grant| grant.part());
-        let before = match grant {
-            Some(grant) => self.state.tokens.insert(hash, grant),
-            None => self.state.tokens.remove(&hash),
-        };
-        self.state.replaced(before.map(|before| before.part()), added);
+        self.state.tokens.put(hash, grant);
     }
 }
 
@@ -159,7 +159,7 @@ mod tests {
     use unum_proto::model::NodeKey;
 
     use super::*;
-    use crate::apply::change::{CatalogChange, Changed};
+    use crate::change::{CatalogChange, Changed};
     use crate::{Command, Outcome};
 
     #[test]
@@ -169,8 +169,8 @@ mod tests {
             let revision = state.revision + 1;
             let command = Command::Change { at_us, change_key: key.into(), change };
             let outcome = state.apply_entry(revision, &command.encode().unwrap()).unwrap().outcome;
-            let restored = State::restore(revision, state.records().map(|(key, record)| (key, record.to_owned())));
-            assert_eq!(restored.unwrap().whole, state.whole);
+            let restored = state.restored();
+            assert_eq!(restored.part(), state.part());
             let Outcome::Changed(changed) = outcome else { panic!("{outcome:?}") };
             changed
         };

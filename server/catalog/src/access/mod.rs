@@ -4,6 +4,7 @@
 //! - `account`: stored users and roles, and the built-in roles.
 //! - `password`: password hashes. Passwords themselves are never stored.
 //! - `rights`: a user's effective privileges at one revision.
+//! - `collected`: who may read the tables of collectors.
 //! - `change`: creating, altering and dropping users and roles.
 //! - `revocation`: certificate revocation.
 //! - `enrollment`: tokens for obtaining certificates.
@@ -12,10 +13,11 @@
 
 pub(crate) mod account;
 pub(crate) mod change;
-mod enrollment;
+pub(crate) mod collected;
+pub(crate) mod enrollment;
 pub mod password;
 pub(crate) mod privilege;
-mod revocation;
+pub(crate) mod revocation;
 pub(crate) mod rights;
 
 pub use account::{Account, BUILT_IN, BuiltIn, Kind};

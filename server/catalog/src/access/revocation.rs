@@ -1,13 +1,18 @@
 //! Certificate revocation, which invalidates all certificates issued to a subject up to a given time.
 
-use std::sync::Arc;
-
 use unum_proto::model::{UserName, Who};
 
 use super::privilege::Privilege;
 use super::rights::{Denied, Rights};
+use crate::State;
+use crate::encoding::codec::{Postcard, Text};
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
-use crate::{Hashed, State};
+
+record_map! {
+    /// The time up to which each identity's certificates are invalid, in microseconds by the leader's clock.
+    pub(crate) struct Revocations(RecordMap<b'x', Who, i64, Text, Postcard>);
+}
 
 /// The maximum number of identities with revoked certificates.
 pub(super) const REVOKED_MAX: usize = 100_000;
@@ -60,10 +65,8 @@ impl Transition<'_> {
             ));
         }
         let until_us = before.as_ref().map_or(self.at_us, |before| self.at_us.max(*before.value()));
-        let revoked = Hashed::revoked(&of, until_us);
-        self.state.replaced(before.map(|before| before.part()), Some(revoked.part()));
         self.forget_service_keys(&of);
-        self.state.revoked.insert(of, Arc::new(revoked));
+        self.state.revoked.put(of, Some(until_us));
         Ok(true)
     }
 }
@@ -73,7 +76,7 @@ mod tests {
     use unum_proto::model::ROOT;
 
     use super::*;
-    use crate::apply::change::{CatalogChange, Changed};
+    use crate::change::{CatalogChange, Changed};
     use crate::{Command, Outcome};
 
     #[test]
@@ -83,8 +86,8 @@ mod tests {
         let command = Command::Change { at_us: 1_000, change_key: "k".into(), change };
         let applied = state.apply_entry(1, &command.encode().unwrap()).unwrap();
         assert_eq!(applied.outcome, Outcome::Changed(Ok(Changed::Made)));
-        let restored = State::restore(1, state.records().map(|(key, record)| (key, record.to_owned()))).unwrap();
-        assert_eq!(restored.whole, state.whole);
+        let restored = state.restored();
+        assert_eq!(restored.part(), state.part());
         for (made_at_us, revoked) in [(0, true), (1_000, true), (1_001, false)] {
             assert_eq!(restored.is_revoked(&who, made_at_us), revoked);
         }

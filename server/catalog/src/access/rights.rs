@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, HostName, NodeKey, Principal, ROOT, UserName, Who};
 
 use super::account::{Account, BUILT_IN, Kind};
+use super::collected::{self, Collectors};
 use super::privilege::{Privilege, Scope, Tables};
 use crate::State;
 use crate::replay::ApplyRules;
-use crate::tables::collectors::{self, Collectors};
 
 /// The name of the audit log table.
 pub const AUDIT_TABLE: &str = "audit_log";
@@ -90,7 +90,7 @@ impl Rights {
     pub const EVERYTHING: Self = Self(None);
 
     fn of(who: String, privileges: BTreeSet<Privilege>, state: &State) -> Self {
-        let (rules, collectors) = (state.apply_rules(), state.collectors.clone());
+        let (rules, collectors) = (state.apply_rules(), Collectors::clone(&state.collectors));
         Self(Some(Arc::new(Granted { who, privileges, rules, collectors, node: None })))
     }
 
@@ -164,7 +164,7 @@ impl Rights {
         if privileges.iter().any(is_named) {
             return TableVisibility::All;
         }
-        if let Some(may_read) = collectors::may_read(collectors, table, self) {
+        if let Some(may_read) = collected::may_read(collectors, table, self) {
             return all_if(may_read);
         }
         let reads_all = privileges.contains(&Privilege::Select(Tables::All));

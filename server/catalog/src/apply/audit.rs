@@ -1,18 +1,13 @@
 //! The audit log from feature level 2 on: a change and its entry are one log entry, and entries outlive their replica.
-//!
-//! Retention is by size only. Retention by age would let one wrong clock delete the log.
 
 use std::sync::Arc;
 
-use unum_proto::model::{DataType, Kept, NodeKey, REPLICA_TYPE, TableName, TableSchema, TableSnapshot, Value};
+use unum_proto::model::{DataType, NodeKey, TableSchema, TableSnapshot, Value};
 use unum_proto::stored::AuditEntry;
 
 use crate::access::AUDIT_TABLE;
 use crate::transition::Transition;
-use crate::{KnownSchema, Outcome, State};
-
-/// Retention of one replica's entries.
-pub(crate) const RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: u64::MAX };
+use crate::{KnownSchema, Outcome};
 
 /// The audit table's columns, which are part of the data format. Their descriptions are in `unum_service::audit`.
 const COLUMNS: &[(&str, DataType, &str)] = &[
@@ -24,15 +19,6 @@ const COLUMNS: &[(&str, DataType, &str)] = &[
     ("message", DataType::Text, ""),
     ("times", DataType::UInt64, ""),
 ];
-
-impl State {
-    /// Whether a node's rows of a table are audit entries, which no push can replace and no removal deletes.
-    pub(crate) fn is_audit_log(&self, node: &NodeKey, table: &TableName) -> bool {
-        table.as_str() == AUDIT_TABLE
-            && node.node_type.as_str() == REPLICA_TYPE
-            && self.apply_rules().protects_audit_log()
-    }
-}
 
 impl Transition<'_> {
     /// Appends the entry of a command, unless the command was refused. The serving replica records refusals.
@@ -62,11 +48,12 @@ impl Transition<'_> {
 
 #[cfg(test)]
 mod tests {
+    use crate::State;
     use unum_proto::model::FeatureLevel;
 
     use super::*;
     use crate::access::{AccountChange, Kind};
-    use crate::apply::change::CatalogChange;
+    use crate::change::CatalogChange;
     use crate::{Command, Proposal};
 
     /// Returns the number of audit entries afterwards.
@@ -88,7 +75,6 @@ mod tests {
         assert_eq!(create_role(&mut state, 1, "k1", "a"), 1, "a retry");
         assert_eq!(create_role(&mut state, 1, "k2", "a"), 1, "a refusal");
         assert_eq!(create_role(&mut state, 1000 * 86_400_000_000, "k3", "b"), 2, "a clock 1,000 days ahead");
-        let records = state.records().map(|(key, record)| (key, record.to_owned()));
-        assert_eq!(State::restore(state.revision, records).unwrap().hash(), state.hash());
+        state.check_invariants().unwrap();
     }
 }

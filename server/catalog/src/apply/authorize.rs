@@ -6,11 +6,11 @@
 use unum_proto::model::{ChangeId, NodeKey, NodeName, UserName};
 use unum_proto::stored::change::Kind;
 
-use super::change::CatalogChange;
 use crate::access::account::BUILT_IN;
 use crate::access::change::AccountChange;
 use crate::access::privilege::{Privilege, Scope};
 use crate::access::rights::{ActiveRoles, Denied, Rights};
+use crate::change::CatalogChange;
 use crate::settings::{Assignment, ConfigIntent, Setting, rollout};
 use crate::tables::{kills, table_options, views};
 use crate::{Command, State, history, rules};

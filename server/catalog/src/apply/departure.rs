@@ -1,12 +1,12 @@
 //! Node departure: marking nodes as down, removing them and garbage-collecting their records.
 
-use unum_proto::model::{NodeDescription, NodeKey, TableName};
+use unum_proto::model::{NodeDescription, NodeKey};
 use unum_proto::stored::NodeEpoch;
 
 use super::past;
 use crate::settings::{Exit, Removal};
 use crate::transition::Transition;
-use crate::{LivenessChange, NODES_MAX, Node, NodeStatus, State};
+use crate::{LivenessChange, NODES_MAX, Node, NodeStatus};
 
 impl Transition<'_> {
     /// Marks a node as stale or down, unless it has pushed since. Returns whether its status changed.
@@ -83,18 +83,6 @@ impl Transition<'_> {
         Ok(())
     }
 
-    /// Removes a node from a table that exists.
-    pub(crate) fn remove_rows(&mut self, node: &NodeKey, name: &TableName) {
-        self.end_producer(node, name);
-        self.put_omitted_columns(node, name, Vec::new());
-        let pieces = self.take_pieces(node, name);
-        pieces.iter().for_each(|pieces| self.forget_pieces(pieces));
-        let table = self.table_mut(name);
-        let removed = table.snapshots.remove(node);
-        table.columnar.removed(node, &table.pieces);
-        self.state.replaced(removed.map(|snapshot| snapshot.part()), None);
-    }
-
     /// Removes a node for its publisher, unless a successor has a later epoch. Returns whether it is removed.
     pub(super) fn remove_own_node(&mut self, key: NodeKey, epoch: u64) -> bool {
         if self.state.last_epoch(&key) != epoch {
@@ -152,26 +140,13 @@ impl Transition<'_> {
 
     pub(crate) fn forget(&mut self, key: &NodeKey) {
         self.config_node_forgotten(key);
-        self.state.remove_refusals(key);
-        let forgotten = self.state.set_node(key, None);
-        self.state.replaced(forgotten.map(|node| node.part()), None);
-    }
-}
-
-impl State {
-    /// Whether a node has pushed, and was not removed since.
-    pub fn is_there(&self, key: &NodeKey) -> bool {
-        self.nodes.get(key).is_some_and(|node| node.status != NodeStatus::Removed)
-    }
-
-    /// The node with the oldest tombstone, if there is one.
-    pub(super) fn oldest_removed(&self) -> Option<NodeKey> {
-        self.tombstones.get_min().map(|(_, key)| key.clone())
+        self.delete_node(key);
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use crate::State;
     use unum_proto::model::Push;
 
     use super::*;
@@ -198,8 +173,7 @@ mod tests {
         ] {
             state.apply(state.revision + 1, command);
             assert_eq!(state.oldest_removed(), oldest.map(node));
-            let records = state.records().map(|(key, record)| (key, record.to_owned()));
-            assert_eq!(State::restore(state.revision, records).unwrap().tombstones, state.tombstones);
+            state.check_invariants().unwrap();
         }
     }
 }

@@ -1,11 +1,29 @@
-//! Raising the feature level.
+//! The feature level, and raising it.
 
 use unum_proto::model::FeatureLevel;
 use unum_proto::stored::Level;
 
-use super::change::Changed;
-use crate::Hashed;
+use crate::State;
+use crate::change::Changed;
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
+
+record_map! {
+    /// Empty at level 1.
+    pub(crate) struct LevelRecord(RecordMap<b'l', (), Level>);
+}
+
+impl State {
+    /// The cluster's feature level.
+    pub fn level(&self) -> FeatureLevel {
+        FeatureLevel::new(self.level.get(&()).map_or(0, |record| record.level))
+    }
+
+    /// The revision that set the feature level; 0 at level 1.
+    pub fn level_revision(&self) -> u64 {
+        self.level.get(&()).map_or(0, |record| record.revision)
+    }
+}
 
 impl Transition<'_> {
     /// Raises the level.
@@ -13,10 +31,7 @@ impl Transition<'_> {
         if level <= self.state.level() {
             return Changed::Nothing;
         }
-        let record = Hashed::level(Level { level: level.get(), revision: self.state.revision });
-        let added = record.part();
-        let before = self.state.level.replace(record);
-        self.state.replaced(before.map(|before| before.part()), Some(added));
+        self.state.level.put((), Some(Level { level: level.get(), revision: self.state.revision }));
         self.convert_to(level);
         Changed::Made
     }
@@ -25,7 +40,7 @@ impl Transition<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Command, Outcome, RecordKey, State};
+    use crate::{Command, Outcome, State};
 
     #[test]
     fn set_level_is_idempotent_and_its_encoding_is_stable() {
@@ -35,7 +50,7 @@ mod tests {
         assert_eq!(state.apply_entry(5, &entry).unwrap().outcome, Outcome::Changed(Ok(Changed::Made)));
         assert_eq!(state.apply_entry(6, &entry).unwrap().outcome, Outcome::Changed(Ok(Changed::Nothing)));
         assert_eq!(state.level(), FeatureLevel::V2);
-        assert_eq!(state.record(&RecordKey::Level).unwrap().bytes(&RecordKey::Level), [3, 0x08, 2, 0x10, 5]);
+        assert_eq!(Vec::from_iter(state.encoded_records()), [(b"l/".to_vec(), vec![3, 0x08, 2, 0x10, 5])]);
         assert_eq!(state.hash(), xxhash_rust::xxh3::xxh3_64(&[b'l', 4, 0x08, 2, 0x10, 5]));
     }
 

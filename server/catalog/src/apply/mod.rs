@@ -6,32 +6,30 @@
 //! This module has the commands that span several areas. Each area implements its own.
 //!
 //! - `push`: applies a push atomically and at most once. `delta` computes the rows that a push sends as changes.
+//! - `registration`: grants and releases a publisher's lease on a node name.
 //! - `departure`: marks nodes as down, removes them and garbage-collects them.
-//! - [`change`]: applies a statement's change once per change key.
+//! - `change`: applies a statement's change once for each of the `change_keys`.
 //! - `authorize`: checks the privileges of a command's author.
 //! - `audit` and `event`: append to the audit log and to the recorded events.
 //! - [`past`]: limits finished changes, tombstones and unused leases.
 //! - `level`: raises the feature level.
 
-pub(crate) mod audit;
+mod audit;
 mod authorize;
-pub mod change;
+mod change;
+pub(crate) mod change_keys;
 mod delta;
 mod departure;
 pub(crate) mod event;
-mod level;
+pub(crate) mod level;
 pub mod past;
 mod push;
-
-use std::sync::Arc;
-
-use unum_proto::model::{NodeKey, TableName};
+mod registration;
 
 use crate::Affected;
-use crate::encoding::state_hash::Part;
 use crate::settings::Removal;
 use crate::transition::Transition;
-use crate::{Command, DecodeError, Deltas, Hashed, Node, Outcome, State, Table};
+use crate::{Command, DecodeError, Deltas, Outcome, State};
 
 /// The result of applying one command.
 #[derive(Debug)]
@@ -159,43 +157,5 @@ impl State {
         let advances = revision > self.revision || revision == 0;
         assert!(advances, "entry {revision} applied at revision {}", self.revision);
         self.revision = revision;
-    }
-
-    /// Updates the state hash and size when a record is added, replaced or deleted.
-    pub(super) fn replaced(&mut self, removed: Option<Part>, added: Option<Part>) {
-        self.whole += added.unwrap_or_default();
-        self.whole -= removed.unwrap_or_default();
-    }
-
-    /// Like [`State::replaced`], for a record of a configuration change.
-    pub(super) fn replaced_in_change(&mut self, removed: Option<Part>, added: Option<Part>) {
-        self.replaced(removed, added);
-        self.sizes.changes += added.unwrap_or_default().bytes;
-        self.sizes.changes -= removed.unwrap_or_default().bytes;
-    }
-
-    /// The tables that a node has rows in.
-    fn tables_of(&self, node: &NodeKey) -> Vec<TableName> {
-        let own = self.tables.iter().filter(|(_, table)| table.snapshots.contains_key(node));
-        own.map(|(name, _)| name.clone()).collect()
-    }
-}
-
-impl Transition<'_> {
-    pub(super) fn put_node(&mut self, node: Node) {
-        let key = node.description.key.clone();
-        let node = Hashed::node(node);
-        let added = node.part();
-        let before = self.state.set_node(&key, Some(Arc::new(node)));
-        self.state.replaced(before.map(|before| before.part()), Some(added));
-    }
-
-    /// Invalidates a node's cached columns, which include its status.
-    pub(super) fn invalidate_columns(&mut self, node: &NodeKey) {
-        for name in self.state.tables_of(node) {
-            let mut table = Table::clone(&self.state.tables[&name]);
-            table.columnar.changed(node, false, &table.snapshots, &table.pieces);
-            self.state.tables.insert(name, Arc::new(table));
-        }
     }
 }

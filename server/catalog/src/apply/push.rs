@@ -1,21 +1,17 @@
 //! Validating and applying a push. Its accepted tables are applied atomically and at most once.
 
 use std::cmp::Ordering;
-use std::sync::Arc;
 
 use unum_common::fault_injection::{Bug, planted};
-use unum_proto::model::{
-    CONFIG_TABLE, NodeKey, PackedRows, PackedRowsBuilder, Placement, Push, PushOutcome, Row, TableName, TableSchema,
-    TableSnapshot, Value, ValueRef,
-};
+use unum_proto::model::{CONFIG_TABLE, NodeKey, Push, PushOutcome, TableName, TableSchema, TableSnapshot};
 use unum_proto::stored::{Refusal, RefusalCode};
 
+use crate::nodes::records::NODES_MAX;
 use crate::nodes::refusal::{as_text, is_mark, refusal};
 use crate::settings::Exit;
-use crate::state::{NODES_MAX, TABLES_MAX, TABLES_PER_NODE_MAX};
-use crate::tables::rows::Placed;
+use crate::tables::table::{TABLES_MAX, TABLES_PER_NODE_MAX};
 use crate::transition::Transition;
-use crate::{Deltas, Hashed, KnownSchema, Node, NodeStatus, StampedPush, State, StoredRows, Table, invariants};
+use crate::{Deltas, KnownSchema, Node, NodeStatus, StampedPush, State};
 
 /// The provenance column for node status. A pushed column of the same name hides it.
 const STATUS: &str = "status";
@@ -91,7 +87,8 @@ impl Transition<'_> {
         let marks = self.state.marks_after(&node, previous, &refused, updated);
         node.refused.extend(marks);
         if !planted(Bug::DropDedup) && !planted(Bug::AcceptOldEpoch) {
-            invariants::sequence_advances(known.as_ref(), &node);
+            let advances = previous.is_none_or(|old| (node.epoch, node.sequence) > (old.epoch, old.sequence));
+            assert!(advances, "node {key} regressed to epoch {} sequence {}", node.epoch, node.sequence);
         }
         if self.state.nodes.len() >= NODES_MAX && known.is_none() {
             self.forget_oldest_removed();
@@ -130,49 +127,6 @@ impl Transition<'_> {
         let unused: Vec<_> = self.state.unused_tables(pushed).take(over).cloned().collect();
         for name in unused {
             self.remove_table(&name);
-        }
-    }
-
-    pub(super) fn put_snapshot(&mut self, node: &NodeKey, pushed: TableSnapshot, grown: Option<KnownSchema>) {
-        let name = pushed.schema.name.clone();
-        let schema_before = self.state.tables.get(&name).map(|table| table.schema.part());
-        if schema_before.is_none() {
-            self.forget_table_keys(&name);
-            let schema = KnownSchema::new(TableSchema::clone(&pushed.schema));
-            self.state.tables.insert(name.clone(), Arc::new(Table::new(Hashed::schema(schema))));
-        }
-        if let Some(schema) = grown {
-            let schema = Hashed::schema(schema);
-            self.state.replaced(schema_before, Some(schema.part()));
-            let table = self.table_mut(&name);
-            table.schema = Arc::new(schema);
-            table.columnar.redrawn();
-        }
-        let TableSnapshot { schema: of_push, rows, collected_at_us, placement, .. } = pushed;
-        if !rows.is_empty() && placement.is_visible() && placement.added.is_none() {
-            self.record_omitted_columns(node, &of_push);
-        }
-        let schema = &self.state.tables[&name].schema;
-        let rows = align(schema, &of_push, &rows);
-        let fit = invariants::rows_fit(schema, rows.refs().map(Into::into));
-        assert!(fit.is_ok(), "{fit:?}");
-        let is_snapshot = placement == Placement::WHOLE && !self.state.is_audit_log(node, &name);
-        let rows = if is_snapshot { StoredRows::arranged(rows, self.state.level()) } else { rows.into() };
-        self.replace_rows(node, &name, Placed { rows, collected_at_us, placement, changed_in_place: None });
-    }
-
-    /// Stores a node's rows, and narrows the type of any column that was widened only for the replaced rows.
-    fn replace_rows(&mut self, node: &NodeKey, name: &TableName, placed: Placed) {
-        let placement = placed.placement;
-        // After appends and removals, the leader's garbage collection narrows the column types instead. This avoids
-        // scanning a large append-only table on every push.
-        let replaces = placement.is_visible() && placement.added.is_none();
-        let kept_wide = if replaces { self.state.columns_kept_wide_by(node, name) } else { Vec::new() };
-        self.place_rows(node, name, placed);
-        if !kept_wide.is_empty() {
-            let still_wide = self.state.columns_kept_wide_by(node, name);
-            let released = kept_wide.into_iter().filter(|position| !still_wide.contains(position));
-            released.for_each(|position| self.restore_type(name, position));
         }
     }
 }
@@ -330,25 +284,10 @@ fn removed(push: &Push) -> PushOutcome {
     PushOutcome::Refused { message }
 }
 
-/// Rows in the table's column order, without trailing NULLs. Columns that the node did not push are NULL.
-fn align(table: &TableSchema, pushed: &TableSchema, rows: &[Row]) -> PackedRows {
-    let same = table.columns.iter().zip(&pushed.columns).all(|(a, b)| a.name == b.name)
-        && pushed.columns.len() <= table.columns.len();
-    if same {
-        return PackedRows::trimmed(rows);
-    }
-    let positions: Vec<_> = table.columns.iter().map(|column| pushed.position(column.name.as_str())).collect();
-    let mut aligned = PackedRowsBuilder::default();
-    for row in rows {
-        let value = |position: &Option<usize>| position.map_or(&Value::Null, |position| &row[position]);
-        let end = positions.iter().rposition(|position| *value(position) != Value::Null).map_or(0, |last| last + 1);
-        aligned.push(positions[..end].iter().map(value).map(ValueRef::from));
-    }
-    aligned.finish()
-}
-
 #[cfg(test)]
 mod tests {
+    use unum_proto::model::Row;
+    use unum_proto::model::Value;
     use unum_proto::model::{DataType, NodeDescription};
 
     use super::*;
@@ -460,14 +399,14 @@ mod tests {
         let sequence = state.nodes.values().next().unwrap().sequence + 1;
         let both = Push::new(node("1"), 1, sequence, vec![table("one_more"), table("t7")]).unwrap();
         let whole = StampedPush::new(Push { whole: true, ..both.clone() });
-        let before = state.whole;
+        let before = state.part();
         match apply(&mut state, whole) {
             PushOutcome::Refused { message } => {
                 assert!(message.contains("the limit is 256 tables per node"), "{message}")
             }
             other => panic!("{other:?}"),
         }
-        assert_eq!(state.whole, before, "a rejected atomic push changes nothing");
+        assert_eq!(state.part(), before, "a rejected atomic push changes nothing");
         let first = apply(&mut state, StampedPush::new(both.clone()));
         let PushOutcome::Accepted { revision, duplicate: false, refused, notes } = first else { panic!("{first:?}") };
         assert_eq!(refused.iter().map(|refused| refused.table.as_str()).collect::<Vec<_>>(), ["one_more"]);
@@ -508,8 +447,7 @@ mod tests {
             state.tables.contains_key(&"t1_0".parse::<TableName>().unwrap()),
             "a table in the push must not be evicted"
         );
-        let records = state.records().map(|(key, record)| (key, record.to_owned())).collect::<Vec<_>>();
-        assert_eq!(State::restore(state.revision, records).unwrap().whole, state.whole);
+        state.check_invariants().unwrap();
     }
 
     fn node(id: &str) -> NodeDescription {

@@ -6,7 +6,7 @@
 use unum_proto::model::Invalid;
 
 use super::Command;
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 
 impl Command {
     /// The maximum number of commands in a [`Command::Batch`]. Part of the data format.

@@ -434,7 +434,7 @@ mod tests {
     use unum_proto::stored::change::Kind as ChangeKind;
 
     use super::*;
-    use crate::apply::change::{CatalogChange, Changed};
+    use crate::change::{CatalogChange, Changed};
 
     fn command(text: &str) -> Command {
         let schema = TableSchema::of("t", &[("a", DataType::Int64, ""), ("b", DataType::Text, "")]).unwrap().into();

@@ -19,7 +19,7 @@ use unum_proto::stored::change::Kind as ChangeKind;
 pub use self::encoding::{DecodeError, TooLarge};
 pub use self::stamped_push::StampedPush;
 use crate::access::ActiveRoles;
-use crate::apply::change::{CatalogChange, Changed};
+use crate::change::{CatalogChange, Changed};
 use crate::settings::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
 use crate::{Abandoned, Deltas, NodeStatus, SchemaObject};
 

@@ -6,7 +6,7 @@ use unum_proto::model::{
 use unum_proto::stored::{self, AuditEntry};
 
 use crate::access::{ActiveRoles, Denied};
-use crate::apply::change::{CatalogChange, Changed};
+use crate::change::{CatalogChange, Changed};
 use crate::settings::{ConfigDone, ConfigProposal, ConfigRefusal, ConfigStep};
 use crate::{Abandoned, Command, Deltas, LivenessChange, Outcome, SchemaObject, StampedPush, State};
 

@@ -5,6 +5,9 @@ use unum_proto::model::Push;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::push_encoding;
+use unum_proto::model::TableRefusal;
+
+use crate::{State, replay};
 
 /// A push and the hash of its content, computed once by the leader.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -28,5 +31,23 @@ impl StampedPush {
             content = postcard::to_extend(&push.unchanged, content).expect("model types always encode");
         }
         Self { push, content_hash: xxh3_64(&content) }
+    }
+}
+
+impl State {
+    /// Computes a push's content hash. It ignores the wording of refusals, so that a leader of a later version
+    /// recognizes a retry.
+    pub fn stamp(&self, push: Push) -> StampedPush {
+        let stamped = StampedPush::new(push);
+        let push = &stamped.push;
+        if push.refused.is_empty() || replay::refusals::hashes_wording(self, &stamped) {
+            return stamped;
+        }
+        let mut push = stamped.push;
+        let unworded = push.refused.iter().map(|refusal| TableRefusal::new(&refusal.table, "")).collect();
+        let refused = std::mem::replace(&mut push.refused, unworded);
+        let mut stamped = StampedPush::new(push);
+        stamped.push.refused = refused;
+        stamped
     }
 }

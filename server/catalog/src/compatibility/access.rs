@@ -8,7 +8,7 @@ use super::recorder::{Recorder, Workload, node};
 use crate::Command;
 use crate::access::password::Verifier;
 use crate::access::{AccountChange, ActiveRoles, EnrolmentGrant, Granted, Kind, Privilege, Scope, Tables, TokenHash};
-use crate::apply::change::{CatalogChange, Nodes};
+use crate::change::{CatalogChange, Nodes};
 use crate::settings::{ConfigIntent, ConfigStep};
 
 pub(super) const WORKLOADS: &[Workload] = &[accounts, authorization, account_limits, tokens];

@@ -5,7 +5,7 @@ use unum_proto::stored::{ReportDetails, history_change};
 
 use super::recorder::{Recorder, Workload, node, table};
 use crate::Command;
-use crate::apply::change::{CatalogChange, Nodes};
+use crate::change::{CatalogChange, Nodes};
 use crate::settings::{Assignment, ConfigIntent, ConfigProposal, ConfigStep, LEVEL_4_TARGETS_MAX};
 
 pub(super) const WORKLOADS: &[Workload] = &[rollouts, value_types, secrets, change_limit];

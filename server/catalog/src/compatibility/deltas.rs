@@ -4,7 +4,7 @@ use unum_proto::model::{DataType, PackedRows, Row, TableDelta, Value};
 
 use super::pushes::{one, part};
 use super::recorder::{Recorder, Workload, node, table};
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 use crate::{Command, StampedPush};
 
 pub(super) const WORKLOADS: &[Workload] = &[row_operations, declined_deltas, narrowing, layouts];

@@ -11,7 +11,7 @@ use super::recorder::{Recorder, Workload, node};
 use super::transactions;
 use crate::Command;
 use crate::access::{Kind, Privilege, Scope};
-use crate::apply::change::{CatalogChange, Nodes};
+use crate::change::{CatalogChange, Nodes};
 use crate::settings::{Assignment, CHANGES_MAX, ConfigIntent, ConfigStep};
 
 pub(super) const WORKLOADS: &[Workload] = &[|log| mix(log, &["a"]), |log| mix(log, &["a", "b", "c"])];

@@ -8,8 +8,8 @@ use unum_proto::stored::change::Kind;
 
 use super::config::proposal;
 use super::recorder::{Recorder, node, table};
-use crate::apply::change::{CatalogChange, Nodes};
 use crate::apply::past::{Retention, node_epoch};
+use crate::change::{CatalogChange, Nodes};
 use crate::settings::{Assignment, ConfigIntent, config_row};
 use crate::{Command, LivenessChange, NodeStatus};
 

@@ -11,7 +11,7 @@ use unum_proto::stored::{
 use super::pushes::one;
 use super::recorder::{Recorder, Workload};
 use crate::Command;
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 
 pub(super) const WORKLOADS: &[Workload] = &[samples, policy_limits, expiry, summaries, purged_kills];
 pub(super) const LARGE_WORKLOADS: &[Workload] = &[too_many_baselines];

@@ -9,7 +9,7 @@ use super::config::{proposal, publish, report, roll_back, set as set_on_nodes, s
 use super::recorder::{Recorder, Workload, node};
 use super::rollouts;
 use crate::access::{Kind, Privilege, Scope};
-use crate::apply::change::{CatalogChange, Nodes};
+use crate::change::{CatalogChange, Nodes};
 use crate::settings::{Assignment, CHANGES_MAX, ConfigIntent, ConfigStep};
 use crate::{Command, State};
 

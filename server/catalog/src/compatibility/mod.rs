@@ -31,10 +31,21 @@ use regex::Regex;
 use serde::de::DeserializeOwned;
 use unum_common::fixtures::{released, unhex};
 use unum_proto::{model, stored};
+use xxhash_rust::xxh3::xxh3_64;
 
-use self::recorder::{Workload, record};
+use self::recorder::{SMALL_BYTES_MAX, Workload, check_if_small, record};
 use crate::encoding::compression;
 use crate::{Command, Outcome, State};
+
+/// For each release's log, the sum of the hashes of the small states' records.
+/// An older replica must be able to read the records in a Raft snapshot.
+const RECORD_CHECKSUMS: [(&str, u64); 5] = [
+    ("99fde63", 0xe113_f672_33d0_b9ea),
+    ("6fbfcfe", 0x85f5_3df3_c0ed_2539),
+    ("0ba06a1", 0x54e9_2951_73ff_58dc),
+    ("c9d87a92", 0x00de_c008_5f4c_7265),
+    ("26150cc7", 0xf68e_b2b6_f57f_f6f0),
+];
 
 /// A command's version and body. The compressed bytes depend on the zstd version and are not part of the format.
 fn uncompressed(entry: &[u8]) -> (u8, Vec<u8>) {
@@ -42,7 +53,7 @@ fn uncompressed(entry: &[u8]) -> (u8, Vec<u8>) {
     (entry[0], if entry[1] == 0 { body.to_vec() } else { compression::decompress(body, usize::MAX).unwrap() })
 }
 
-fn replay(path: &Path, log: &str) {
+fn replay(path: &Path, log: &str, mut after_entry: impl FnMut(&State)) {
     // Ignore the strings in outcomes, because returned messages may be reworded. The state hash still covers stored
     // messages.
     let strings = Regex::new(r#""(\\.|[^"\\])*""#).unwrap();
@@ -68,6 +79,8 @@ fn replay(path: &Path, log: &str) {
             assert_eq!(shape(&applied.outcome), shape(&expected), "{at}");
         }
         assert_eq!(format!("{:016x}", state.hash()), hash, "{at}: the state differs after {expected:?}");
+        check_if_small(&state);
+        after_entry(&state);
     }
 }
 
@@ -125,7 +138,15 @@ fn every_protobuf_command_changes_the_state_in_a_workload() {
 fn logs_of_earlier_releases_replay_to_their_recorded_state_hashes() {
     let workloads = [pushes::WORKLOADS, config::WORKLOADS, access::WORKLOADS, &protobuf_workloads()].concat();
     for (path, log) in released("log", || record(&workloads)) {
-        replay(&path, &log);
+        let mut checksum = 0;
+        replay(&path, &log, |state| {
+            if state.bytes() <= SMALL_BYTES_MAX {
+                let hashes = state.encoded_records().map(|(key, value)| xxh3_64(&[key, value].concat()));
+                checksum = hashes.fold(checksum, u64::wrapping_add);
+            }
+        });
+        let expected = RECORD_CHECKSUMS.iter().find(|(release, _)| path.iter().any(|part| part == *release));
+        assert_eq!(Some(checksum), expected.map(|(_, sum)| *sum), "{}: a record's encoding changed", path.display());
     }
 }
 
@@ -142,7 +163,7 @@ fn logs_of_earlier_releases_that_hit_size_limits_replay_to_their_recorded_state_
         table_options::LARGE_WORKLOADS,
     ];
     for (path, log) in released("log-limits", || record(&workloads.concat())) {
-        replay(&path, &log);
+        replay(&path, &log, |_| {});
     }
 }
 
@@ -157,7 +178,7 @@ fn variants<T: DeserializeOwned>() -> usize {
 /// the storage `.proto` instead.
 #[test]
 fn enums_in_postcard_commands_have_no_new_variants() {
-    use crate::apply::change;
+    use crate::change;
     use crate::{NodeStatus, access, settings};
     let counts = [
         ("Command", variants::<Command>()),

@@ -7,7 +7,7 @@ use unum_proto::model::{
 use unum_proto::stored::{IdentifyPublisher, PublisherIdentity};
 
 use super::recorder::{Recorder, Workload, node, table};
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 use crate::{Abandoned, Command, LivenessChange, NodeStatus, SchemaObject, StampedPush};
 
 pub(super) const WORKLOADS: &[Workload] =

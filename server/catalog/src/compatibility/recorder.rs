@@ -4,8 +4,14 @@ use unum_common::fixtures::hex;
 use unum_proto::model::{DataType, FeatureLevel, NodeDescription, NodeKey, Push, Row, TableSchema, TableSnapshot};
 use unum_proto::stored::change::Kind;
 
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 use crate::{Command, StampedPush, State};
+
+/// The size up to which a state is examined after every entry.
+pub(super) const SMALL_BYTES_MAX: u64 = 32 * 1024;
+
+/// Later entries of a workload only fill the state up to a limit.
+const CHECKED_ENTRIES_MAX: u64 = 128;
 
 /// Commands that are applied to an empty catalog at the newest feature level.
 pub(super) type Workload = fn(&mut Recorder);
@@ -24,6 +30,13 @@ pub(super) fn record(workloads: &[Workload]) -> String {
         workload(&mut recorder);
     }
     recorder.lines.unwrap()
+}
+
+/// Checks the invariants, unless that would make the workloads with large fleets slow. Those check them when they restore.
+pub(super) fn check_if_small(state: &State) {
+    if state.revision <= CHECKED_ENTRIES_MAX && state.bytes() <= SMALL_BYTES_MAX {
+        assert_eq!(state.check_invariants(), Ok(()), "at revision {}", state.revision);
+    }
 }
 
 pub(super) fn node(id: &str) -> NodeKey {
@@ -52,10 +65,7 @@ impl Recorder {
 
     /// Continues as a new leader that has installed a snapshot.
     pub(super) fn restore(&mut self) {
-        let restored = State::decode(self.state.revision, self.state.encoded_records()).unwrap();
-        assert_eq!((restored.hash(), restored.charged_bytes()), (self.state.hash(), self.state.charged_bytes()));
-        assert!(!restored.apply_rules().keeps_service_values() || restored.config.open == self.state.config.open);
-        self.state = restored;
+        self.state = self.state.restored();
     }
 
     /// The time of the next entry: one second per revision.
@@ -66,6 +76,7 @@ impl Recorder {
     pub(super) fn entry(&mut self, entry: &[u8]) {
         let revision = self.state.revision + 1;
         let outcome = self.state.apply_entry(revision, entry).unwrap().outcome.encode();
+        check_if_small(&self.state);
         if let Some(lines) = &mut self.lines {
             *lines += &format!("{revision}\t{}\t{:016x}\t{}\n", hex(entry), self.state.hash(), hex(&outcome));
         }

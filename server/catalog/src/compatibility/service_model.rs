@@ -242,7 +242,7 @@ impl History<'_> {
         }
         process.resets.clear();
         let state = &self.log.state;
-        let open = state.open_targets.iter().filter(|(setting, _)| setting.node == node(id));
+        let open = state.config.open_targets().iter().filter(|(setting, _)| setting.node == node(id));
         for (setting, change) in open.filter(|_| state.apply_rules().keeps_service_values()) {
             if state.target(*change, setting).unwrap().state == TargetState::Pending {
                 return Err(format!("change {change} would wait forever for {setting:?}: {:?}", self.model));

@@ -13,7 +13,7 @@ use super::recorder::{Recorder, Workload, node, table};
 use super::rollouts;
 use crate::Command;
 use crate::access::{Kind, Privilege, Scope};
-use crate::apply::change::{CatalogChange, Nodes};
+use crate::change::{CatalogChange, Nodes};
 use crate::settings::{CHANGES_MAX, ConfigIntent};
 
 pub(super) const WORKLOADS: &[Workload] = &[

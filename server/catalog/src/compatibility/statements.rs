@@ -14,7 +14,7 @@ use super::pushes::one;
 use super::recorder::{Recorder, Workload, table};
 use super::{config, history, rules};
 use crate::access::{self, AccountChange, ActiveRoles, Privilege};
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 use crate::{Command, State};
 
 pub(super) const WORKLOADS: &[Workload] = &[views, kills, audit_log, events, authorization, upgrade];

@@ -8,7 +8,7 @@ use unum_proto::stored::history_step::Kind as Step;
 use unum_proto::stored::{DeclareTypes, EndSession, ReserveTable, SetTableKeys, TableKeys};
 
 use super::recorder::{Recorder, Workload, node, table};
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 use crate::{Command, Outcome};
 
 pub(super) const WORKLOADS: &[Workload] = &[declared_types, restarts, named_keys, reservation];
@@ -58,7 +58,7 @@ fn restarts(log: &mut Recorder) {
     push_as(log, "a", "1", requests(1), false);
     sample(log);
     push_as(log, "a", "1", requests(2), true);
-    assert_eq!(log.state.ended.records.len(), 0, "the process only registered again");
+    assert_eq!(log.state.ended.records().len(), 0, "the process only registered again");
     push_as(log, "a", "2", requests(0.5), false);
     log.push("b", table("http", &["route", "requests"], requests(7)));
     log.apply(Command::RemoveNode { at_us: 0, node: node("a") });
@@ -66,13 +66,13 @@ fn restarts(log: &mut Recorder) {
     assert_eq!(log.state.restorable_type(&name("http"), 1), None, "the next sample needs the fraction");
     for kept in [2, 0] {
         sample(log);
-        assert_eq!(log.state.ended.records.len(), kept);
+        assert_eq!(log.state.ended.records().len(), kept);
         assert!(log.state.restorable_type(&name("http"), 1).is_some());
     }
     push_as(log, "a", "3", requests(1), false);
     push_as(log, "a", "4", requests(1), false);
     log.change(CatalogChange::DropTable { table: name("http"), if_exists: false });
-    assert!(log.state.producers.is_empty() && log.state.ended.bytes() == 0);
+    assert!(log.state.producers.is_empty() && log.state.ended.records().len() == 0);
     log.push("b", table("http", &["other"], vec![vec![1.into()]]));
     assert_eq!(log.state.table_options(&name("http")), None);
 }
@@ -83,8 +83,8 @@ fn many_ended_rows(log: &mut Recorder) {
         let rows = (0..10).map(|route| vec![format!("{route}{}", "/".repeat(50_000)).into(), 1.into()]);
         push_as(log, "a", &process.to_string(), rows.collect(), true);
     }
-    let with_rows = log.state.ended.records.values().filter(|record| !record.rows.is_empty()).count();
-    assert_eq!((log.state.ended.records.len(), with_rows), (59, 50));
+    let with_rows = log.state.ended.records().filter(|record| !record.rows.is_empty()).count();
+    assert_eq!((log.state.ended.records().len(), with_rows), (59, 50));
     assert!(log.state.charged_bytes() < charged + (1 << 20));
     log.restore();
 }

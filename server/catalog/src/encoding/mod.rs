@@ -1,8 +1,7 @@
-//! The stored formats of the state, and the state hash. Released formats must not change.
+//! How records are stored and hashed. Released formats must not change.
 
+pub(crate) mod codec;
 pub(crate) mod compression;
-pub(crate) mod record;
-pub(crate) mod record_kind;
 pub(crate) mod record_map;
-mod snapshot_records;
+pub(crate) mod records;
 pub(crate) mod state_hash;

@@ -1,151 +1,160 @@
-//! The kinds of records from feature level 5 on.
-//!
-//! A key is the kind's letter, `/` and postcard. A value is a version byte and protobuf.
+//! The records of one kind as a map, which is all that most kinds need.
 
+use std::marker::PhantomData;
 use std::ops::Deref;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use prost::Message;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
-use super::record::{decode_message, encode_message};
-use super::record_kind::{
-    APPENDED, DECLARATIONS, DECLARED_TYPES, ENDED_ROWS, FENCES, OMITTED_COLUMNS, PACE, PRODUCER, TABLE_OPTIONS,
-    TYPE_VALUE,
-};
-use super::state_hash::Part;
-use crate::{Hashed, Record, State};
+use super::codec::{NameCodec, Postcard, Protobuf, ValueCodec};
+use super::records::{DUPLICATE, Encoded, Records, key};
+use super::state_hash::{Hashed, Part};
 
-/// All records of one kind.
+/// All records of one kind, with their total hash and size. `N` encodes the names, and `C` the values.
 #[derive(Debug, Clone)]
-pub(crate) struct RecordMap<const KIND: u8, K: Ord, M>(OrdMap<K, Arc<Hashed<M>>>);
+pub(crate) struct RecordMap<const KIND: u8, K: Ord, V, N = Postcard, C = Protobuf> {
+    records: OrdMap<K, Arc<Hashed<V>>>,
+    part: Part,
+    codecs: PhantomData<(N, C)>,
+}
 
-impl<const KIND: u8, K: Ord, M> Default for RecordMap<KIND, K, M> {
+impl<const KIND: u8, K: Ord, V, N, C> Default for RecordMap<KIND, K, V, N, C> {
     fn default() -> Self {
-        Self(OrdMap::new())
+        Self { records: OrdMap::new(), part: Part::default(), codecs: PhantomData }
     }
 }
 
-impl<const KIND: u8, K: Ord, M> Deref for RecordMap<KIND, K, M> {
-    type Target = OrdMap<K, Arc<Hashed<M>>>;
+impl<const KIND: u8, K: Ord, V, N, C> Deref for RecordMap<KIND, K, V, N, C> {
+    type Target = OrdMap<K, Arc<Hashed<V>>>;
 
     fn deref(&self) -> &Self::Target {
-        &self.0
+        &self.records
     }
 }
 
-impl<const KIND: u8, K: Ord + Clone + Serialize + DeserializeOwned, M: Message + Default> RecordMap<KIND, K, M> {
-    /// Stores a record, or deletes it if `None`, and updates the state's hash and size.
-    pub(crate) fn put(&mut self, whole: &mut Part, key: K, record: Option<M>) {
-        if let Some(before) = self.0.remove(&key) {
-            *whole -= before.part();
-        }
-        if let Some(record) = record {
-            let record = Hashed::message(KIND, &key, record);
-            *whole += record.part();
-            self.0.insert(key, Arc::new(record));
-        }
+impl<const KIND: u8, K: Ord + Clone + Serialize, V, N: NameCodec<K>, C: ValueCodec<V>> RecordMap<KIND, K, V, N, C> {
+    /// Stores a record, or deletes it if `None`.
+    pub(crate) fn put(&mut self, name: K, value: Option<V>) {
+        let record = value.map(|value| C::hash(KIND, &name, value));
+        let added = record.as_ref().map(Hashed::part);
+        let before = match record {
+            Some(record) => self.records.insert(name, Arc::new(record)),
+            None => self.records.remove(&name),
+        };
+        self.part.replace(before.map(|before| before.part()), added);
     }
 
-    fn encoded(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-        self.0.iter().map(|(key, record)| {
-            let key = postcard::to_extend(key, vec![KIND, b'/']).expect("model types always encode");
-            (key, encode_message(record.value()))
-        })
-    }
-
-    fn decode_new(&self, name: &[u8], bytes: &[u8]) -> Result<(K, M), String> {
-        let key = postcard::from_bytes(name).map_err(|error| error.to_string())?;
-        if self.0.contains_key(&key) {
-            return Err("it appears twice".into());
+    /// Decodes a record that the map must not have yet.
+    pub(crate) fn decode_new(&self, name: &[u8], value: &[u8]) -> Result<(K, V), String> {
+        let name = N::decode_name(name)?;
+        if self.records.contains_key(&name) {
+            return Err(DUPLICATE.to_owned());
         }
-        Ok((key, decode_message(bytes)?))
+        Ok((name, C::decode_value(value)?))
     }
 }
 
-impl State {
-    /// The key and value of every record, in an order that [`State::decode`] accepts.
-    pub fn encoded_records(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-        self.records()
-            .map(|(key, record)| (key.bytes(), record.bytes(&key)))
-            .chain(self.type_values.records.encoded())
-            .chain(self.declarations.encoded())
-            .chain(self.omitted_columns.encoded())
-            .chain(self.fences.records.encoded())
-            .chain(self.table_options.encoded())
-            .chain(self.producers.encoded())
-            .chain(self.ended.records.encoded())
-            .chain(self.pace.encoded())
-            .chain(self.declared_types.encoded())
-            .chain(self.appended.encoded())
+impl<const KIND: u8, K, V, N, C> Records for RecordMap<KIND, K, V, N, C>
+where
+    K: Ord + Clone + Serialize + Send + Sync,
+    V: Send + Sync,
+    N: NameCodec<K>,
+    C: ValueCodec<V>,
+{
+    fn kinds(&self) -> &'static [u8] {
+        &[KIND]
     }
 
-    /// Rebuilds a state from the output of [`State::encoded_records`].
-    ///
-    /// # Errors
-    /// If a record is corrupt, duplicated or inconsistent with the others.
-    pub fn decode<B: AsRef<[u8]>>(revision: u64, records: impl IntoIterator<Item = (B, B)>) -> Result<Self, String> {
-        let mut records = records.into_iter().peekable();
-        let mut failure = None;
-        let released = std::iter::from_fn(|| {
-            let (key, bytes) = records.next_if(|(key, _)| !key.as_ref().first().is_some_and(u8::is_ascii_uppercase))?;
-            Record::read(key.as_ref(), bytes.as_ref()).map_err(|error| failure = Some(error.to_string())).ok()
-        });
-        let restored = Self::restore(revision, released);
-        let mut state = failure.map_or(restored, Err)?;
-        for (key, bytes) in records {
-            let inserted = state.insert_encoded(key.as_ref(), bytes.as_ref());
-            inserted.map_err(|why| format!("record {} does not decode: {why}", key.as_ref().escape_ascii()))?;
-        }
-        Ok(state)
+    fn part(&self) -> Part {
+        self.part
     }
 
-    fn insert_encoded(&mut self, key: &[u8], bytes: &[u8]) -> Result<(), String> {
-        match key {
-            [TYPE_VALUE, b'/', name @ ..] => {
-                let (key, record) = self.type_values.records.decode_new(name, bytes)?;
-                self.type_values.put(&mut self.whole, key, Some(record));
-            }
-            [DECLARATIONS, b'/', name @ ..] => {
-                let (key, record) = self.declarations.decode_new(name, bytes)?;
-                self.declarations.put(&mut self.whole, key, Some(record));
-            }
-            [OMITTED_COLUMNS, b'/', name @ ..] => {
-                let (key, record) = self.omitted_columns.decode_new(name, bytes)?;
-                self.omitted_columns.put(&mut self.whole, key, Some(record));
-            }
-            [FENCES, b'/', name @ ..] => {
-                let (key, record) = self.fences.records.decode_new(name, bytes)?;
-                self.fences.insert(&mut self.whole, key, record);
-            }
-            [TABLE_OPTIONS, b'/', name @ ..] => {
-                let (key, record) = self.table_options.decode_new(name, bytes)?;
-                self.table_options.put(&mut self.whole, key, Some(record));
-            }
-            [PRODUCER, b'/', name @ ..] => {
-                let (key, record) = self.producers.decode_new(name, bytes)?;
-                self.producers.put(&mut self.whole, key, Some(record));
-            }
-            [ENDED_ROWS, b'/', name @ ..] => {
-                let (key, record) = self.ended.records.decode_new(name, bytes)?;
-                self.ended.put(&mut self.whole, key, Some(record));
-            }
-            [PACE, b'/', name @ ..] => {
-                let ((), record) = self.pace.decode_new(name, bytes)?;
-                self.pace.put(&mut self.whole, (), Some(record));
-            }
-            [DECLARED_TYPES, b'/', name @ ..] => {
-                let (key, record) = self.declared_types.decode_new(name, bytes)?;
-                self.declared_types.put(&mut self.whole, key, Some(record));
-            }
-            [APPENDED, b'/', name @ ..] => {
-                let (key, record) = self.appended.decode_new(name, bytes)?;
-                self.appended.put(&mut self.whole, key, Some(record));
-            }
-            _ => return Err("unknown record kind".into()),
-        }
+    fn encode(&self) -> Box<dyn Iterator<Item = Encoded> + Send + '_> {
+        Box::new(self.records.iter().map(|(name, record)| (key(KIND, &N::encode_name(name)), C::encode_value(record))))
+    }
+
+    fn restore(&mut self, _: u8, name: &[u8], value: &[u8]) -> Result<(), String> {
+        let (name, value) = self.decode_new(name, value)?;
+        self.put(name, Some(value));
         Ok(())
     }
 }
+
+/// Defines the type of a state's field for one kind of record. Every module can read it as a map, but only the defining
+/// module can change it, with `put`.
+///
+/// The arguments are those of [`RecordMap`]. An optional function of the state checks the kind's invariants.
+macro_rules! record_map {
+    (
+        $(#[$doc:meta])*
+        $visibility:vis struct $name:ident(RecordMap<$kind:literal, $key:ty, $value:ty $(, $codec:ty)*>);
+        $(invariants: $check:path)?
+    ) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, Default)]
+        $visibility struct $name($crate::encoding::record_map::RecordMap<$kind, $key, $value $(, $codec)*>);
+
+        impl $name {
+            /// Stores a record, or deletes it if `None`.
+            fn put(&mut self, name: $key, value: Option<$value>) {
+                self.0.put(name, value);
+            }
+        }
+
+        $crate::encoding::record_map::read_as_map!($name, 0, $key, $crate::Hashed<$value>);
+
+        impl $crate::encoding::records::Records for $name {
+            $crate::encoding::record_map::encode_as!(0);
+
+            fn restore(&mut self, kind: u8, name: &[u8], value: &[u8]) -> Result<(), String> {
+                self.0.restore(kind, name, value)
+            }
+
+            $(fn check_invariants(&self, state: &$crate::State, _: &$crate::State) -> Result<(), String> {
+                $check(state)
+            })?
+        }
+    };
+}
+
+/// Gives read access to the map in one field of a type.
+macro_rules! read_as_map {
+    ($name:ident, $field:tt, $key:ty, $value:ty) => {
+        impl std::ops::Deref for $name {
+            type Target = imbl::OrdMap<$key, std::sync::Arc<$value>>;
+
+            fn deref(&self) -> &Self::Target {
+                &self.$field
+            }
+        }
+
+        impl<'a> IntoIterator for &'a $name {
+            type Item = (&'a $key, &'a std::sync::Arc<$value>);
+            type IntoIter = <&'a <$name as std::ops::Deref>::Target as IntoIterator>::IntoIter;
+
+            fn into_iter(self) -> Self::IntoIter {
+                self.iter()
+            }
+        }
+    };
+}
+
+/// Implements the reading methods of [`Records`] for a type that keeps its records in one field.
+macro_rules! encode_as {
+    ($field:tt) => {
+        fn kinds(&self) -> &'static [u8] {
+            self.$field.kinds()
+        }
+
+        fn part(&self) -> $crate::encoding::state_hash::Part {
+            self.$field.part()
+        }
+
+        fn encode(&self) -> Box<dyn Iterator<Item = $crate::encoding::records::Encoded> + Send + '_> {
+            self.$field.encode()
+        }
+    };
+}
+
+pub(crate) use {encode_as, read_as_map, record_map};

@@ -7,9 +7,7 @@
 use std::ops::{AddAssign, Deref, SubAssign};
 
 use serde::Serialize;
-use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
-
-use crate::StoredRows;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The contribution of one or more records to the state's hash and size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -18,6 +16,14 @@ pub struct Part {
     pub hash: u64,
     /// Their encoded size plus row overhead.
     pub bytes: u64,
+}
+
+impl Part {
+    /// Accounts for a record that is added, replaced or deleted.
+    pub(crate) fn replace(&mut self, removed: Option<Self>, added: Option<Self>) {
+        *self += added.unwrap_or_default();
+        *self -= removed.unwrap_or_default();
+    }
 }
 
 impl AddAssign for Part {
@@ -48,40 +54,17 @@ impl<T: Serialize> Hashed<T> {
         Self { part: part_of(kind, &value), value }
     }
 
-    /// Hashes a named record that consists of rows followed by `rest`. For packed rows, the hash equals that of
-    /// [`Hashed::named`], but the rows are not encoded again.
-    pub(crate) fn with_rows(
-        (kind, name): (u8, impl Serialize),
-        value: T,
-        rows: impl Fn(&T) -> &StoredRows,
-        rest: impl Serialize,
-    ) -> Self {
-        let rows = rows(&value);
-        let head = postcard::to_extend(&(name, rows.len()), buffer(kind)).expect("model types always encode");
-        let head_bytes = head.len();
-        let both = postcard::to_extend(&rest, head).expect("model types always encode");
-        let mut hasher = Xxh3Default::new();
-        hasher.update(&both[..head_bytes]);
-        rows.hash_into(&mut hasher);
-        hasher.update(&both[head_bytes..]);
-        let bytes = both.len() as u64 + rows.charged_bytes();
-        Self { part: Part { hash: hasher.digest(), bytes }, value }
-    }
-
     /// Hashes a record together with its separate key.
     pub(crate) fn named(kind: u8, name: impl Serialize, value: T) -> Self {
         Self { part: part_of(kind, &(name, &value)), value }
     }
 }
 
-impl<T: prost::Message> Hashed<T> {
-    /// A record of feature level 2 or later, hashed over its name and its protobuf encoding.
-    pub(crate) fn message(kind: u8, name: impl Serialize, value: T) -> Self {
-        Self { part: part_of(kind, &(name, value.encode_to_vec())), value }
-    }
-}
-
 impl<T> Hashed<T> {
+    pub(crate) fn from_parts(part: Part, value: T) -> Self {
+        Self { value, part }
+    }
+
     /// The record's contribution to the state's hash and size.
     pub fn part(&self) -> Part {
         self.part
@@ -108,7 +91,7 @@ pub(crate) fn part_of<T: Serialize>(kind: u8, record: &T) -> Part {
 }
 
 /// Starts the encoding of a record, with room for a typical one.
-fn buffer(kind: u8) -> Vec<u8> {
+pub(crate) fn buffer(kind: u8) -> Vec<u8> {
     let mut buffer = Vec::with_capacity(512);
     buffer.push(kind);
     buffer

@@ -13,7 +13,7 @@ use unum_proto::stored::{AlterHistory, CreateBaseline, DropBaseline, HistoryChan
 use super::{BLOCK_SAMPLES, Baseline, DAY_S, History, HistoryKey, HistoryRecord, Policy, Sample, block_of, samples_of};
 use crate::TABLES_MAX;
 use crate::access::AUDIT_TABLE;
-use crate::apply::change::Changed;
+use crate::change::Changed;
 use crate::transition::Transition;
 
 /// The maximum number of samples in the index. Beyond this, the oldest block expires early.
@@ -52,13 +52,13 @@ impl Transition<'_> {
                 let blocks = history.expirable_blocks().into_iter().take_while(|block| *block <= last);
                 for sample in blocks.flat_map(|block| history.samples_in(samples_of(block))) {
                     let sample = Sample { is_summarized: true, ..*sample };
-                    self.put_history(HistoryKey::Sample(sample.id), Some(HistoryRecord::Sample(sample)));
+                    self.state.history.put(HistoryKey::Sample(sample.id), Some(HistoryRecord::Sample(sample)));
                 }
             }
             Step::Lost(SampleRange { first, last }) | Step::Found(SampleRange { first, last }) => {
                 for sample in history.samples_in(first..=last).take(LOST_PER_COMMAND_MAX as usize) {
                     let sample = Sample { is_lost: matches!(step, Step::Lost(_)), ..*sample };
-                    self.put_history(HistoryKey::Sample(sample.id), Some(HistoryRecord::Sample(sample)));
+                    self.state.history.put(HistoryKey::Sample(sample.id), Some(HistoryRecord::Sample(sample)));
                 }
             }
         }
@@ -75,15 +75,6 @@ impl Transition<'_> {
             Change::DropBaseline(drop) => self.drop_baseline(drop)?,
         }
         Ok(())
-    }
-
-    fn put_history(&mut self, key: HistoryKey, record: Option<HistoryRecord>) {
-        let removed = self.state.history.get(&key).map(|before| before.part(&key));
-        self.state.replaced(removed, record.as_ref().map(|record| record.part(&key)));
-        match record {
-            Some(record) => self.state.history.insert(key, record),
-            None => self.state.history.remove(&key),
-        }
     }
 
     fn take_sample(&mut self, is_manual: bool) {
@@ -105,7 +96,7 @@ impl Transition<'_> {
             is_lost: false,
             is_summarized: false,
         };
-        self.put_history(HistoryKey::Sample(id), Some(HistoryRecord::Sample(sample)));
+        self.state.history.put(HistoryKey::Sample(id), Some(HistoryRecord::Sample(sample)));
         self.record_schemas(id, &policy);
         self.forget_sampled_ended_rows(id);
         self.expire_by_policy();
@@ -120,13 +111,13 @@ impl Transition<'_> {
         for (name, version) in history.tables_at(id) {
             if !is_stored(name) || tables.get(name).is_none_or(|table| table.schema.part() != version.schema.part()) {
                 let ended = HistoryRecord::Schema { last_sample: Some(id - 1), schema: Arc::clone(version.schema) };
-                self.put_history(HistoryKey::Schema(name.clone(), version.first_sample), Some(ended));
+                self.state.history.put(HistoryKey::Schema(name.clone(), version.first_sample), Some(ended));
             }
         }
         for (name, table) in &tables {
             if is_stored(name) && self.state.history.schema_at(name, id).is_none() {
                 let started = HistoryRecord::Schema { last_sample: None, schema: Arc::clone(&table.schema) };
-                self.put_history(HistoryKey::Schema(name.clone(), id), Some(started));
+                self.state.history.put(HistoryKey::Schema(name.clone(), id), Some(started));
             }
         }
     }
@@ -151,7 +142,7 @@ impl Transition<'_> {
 
     /// Removes a block's samples, and the versions and purges that concern no remaining sample.
     fn expire_block(&mut self, block: u64) {
-        samples_of(block).for_each(|id| self.put_history(HistoryKey::Sample(id), None));
+        samples_of(block).for_each(|id| self.state.history.put(HistoryKey::Sample(id), None));
         let history = self.state.history.clone();
         let is_expired = |ids: RangeInclusive<u64>| {
             let is_summarized = history.summarized.get_next(ids.start()).is_some_and(|(id, _)| id <= ids.end());
@@ -160,13 +151,13 @@ impl Transition<'_> {
         for table in history.tables() {
             for version in history.versions(table) {
                 if is_expired(version.first_sample..=version.last_sample) {
-                    self.put_history(HistoryKey::Schema(table.clone(), version.first_sample), None);
+                    self.state.history.put(HistoryKey::Schema(table.clone(), version.first_sample), None);
                 }
             }
             self.forget_unused_table_keys(table);
         }
         for (table, _) in history.purges().filter(|(_, through)| is_expired(0..=*through)) {
-            self.put_history(HistoryKey::Purge(table.clone()), None);
+            self.state.history.put(HistoryKey::Purge(table.clone()), None);
         }
     }
 
@@ -196,7 +187,7 @@ impl Transition<'_> {
         for name in &policy.excluded_tables {
             TableName::of_record(name).map_err(|invalid| invalid.to_string())?;
         }
-        self.put_history(HistoryKey::Policy, Some(HistoryRecord::Policy(policy)));
+        self.state.history.put(HistoryKey::Policy, Some(HistoryRecord::Policy(policy)));
         self.expire_by_policy();
         Ok(())
     }
@@ -212,12 +203,12 @@ impl Transition<'_> {
             return Err(format!("no sample stores cluster_{table}, so there is nothing to purge; check the name"));
         }
         for version in versions {
-            self.put_history(HistoryKey::Schema(table.clone(), version.first_sample), None);
+            self.state.history.put(HistoryKey::Schema(table.clone(), version.first_sample), None);
         }
         self.forget_ended_rows(&table);
         self.forget_unused_table_keys(&table);
         if is_sampled {
-            self.put_history(HistoryKey::Purge(table), Some(HistoryRecord::Purge(history.latest_id())));
+            self.state.history.put(HistoryKey::Purge(table), Some(HistoryRecord::Purge(history.latest_id())));
         }
         Ok(())
     }
@@ -273,7 +264,7 @@ impl Transition<'_> {
         }
         let created_by = self.by.as_ref().map(ToString::to_string).unwrap_or_default();
         let baseline = Baseline { first_sample, last_sample, created_at_us: self.at_us, created_by };
-        self.put_history(HistoryKey::Baseline(name), Some(HistoryRecord::Baseline(baseline)));
+        self.state.history.put(HistoryKey::Baseline(name), Some(HistoryRecord::Baseline(baseline)));
         Ok(())
     }
 
@@ -281,7 +272,7 @@ impl Transition<'_> {
         if self.state.history.baseline(&name).is_none() && !if_exists {
             return Err(format!("unknown baseline {name}; see SELECT * FROM information_schema.history_baselines"));
         }
-        self.put_history(HistoryKey::Baseline(name), None);
+        self.state.history.put(HistoryKey::Baseline(name), None);
         self.expire_by_policy();
         Ok(())
     }

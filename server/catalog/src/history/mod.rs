@@ -21,6 +21,7 @@ pub use unum_proto::stored::{Baseline, HistoryPolicy as Policy, Sample};
 pub use self::apply::{BASELINES_MAX, LOST_PER_COMMAND_MAX, SAMPLES_MAX};
 pub use self::record::{HistoryKey, HistoryRecord};
 use crate::access::{Denied, Privilege, Rights};
+use crate::encoding::state_hash::Part;
 use crate::{Hashed, KnownSchema, State};
 
 /// The number of consecutive samples in a block. A block is sealed and expired as a whole.
@@ -61,6 +62,8 @@ pub fn permit(rights: &Rights) -> Result<(), Denied> {
 /// The index. Cloning is cheap.
 #[derive(Debug, Clone, Default)]
 pub struct History {
+    /// The hash and size of all records.
+    part: Part,
     /// Absent until it is first changed.
     policy: Option<Arc<Policy>>,
     samples: OrdMap<u64, Sample>,

@@ -7,8 +7,13 @@ use unum_proto::model::TableName;
 use unum_proto::stored;
 
 use super::{Baseline, History, Policy, Sample, Version};
+use crate::State;
+use crate::encoding::codec::Protobuf;
+use crate::encoding::records::{DUPLICATE, Encoded, Records, ensure, key};
 use crate::encoding::state_hash::{Part, part_of};
 use crate::{Hashed, KnownSchema};
+
+const KIND: u8 = b'h';
 
 const POLICY: u8 = b'c';
 const SAMPLE: u8 = b's';
@@ -51,7 +56,7 @@ pub enum HistoryRecord {
 
 impl HistoryKey {
     /// The record key without its kind.
-    pub(crate) fn name(&self) -> Vec<u8> {
+    fn name(&self) -> Vec<u8> {
         match self {
             Self::Policy => vec![POLICY],
             Self::Sample(id) => [&[SAMPLE][..], &id.to_be_bytes()].concat(),
@@ -79,7 +84,7 @@ impl HistoryKey {
 
 impl HistoryRecord {
     /// The protobuf encoding.
-    pub(crate) fn body(&self) -> Vec<u8> {
+    fn body(&self) -> Vec<u8> {
         match self {
             Self::Policy(policy) => policy.encode_to_vec(),
             Self::Sample(sample) => sample.encode_to_vec(),
@@ -93,7 +98,7 @@ impl HistoryRecord {
     }
 
     /// Reads what [`HistoryKey::name`] and [`HistoryRecord::body`] wrote.
-    pub(crate) fn read(name: &[u8], body: &[u8]) -> Result<(HistoryKey, Self), String> {
+    fn read(name: &[u8], body: &[u8]) -> Result<(HistoryKey, Self), String> {
         fn decode<T: Message + Default>(body: &[u8]) -> Result<T, String> {
             T::decode(body).map_err(|error| error.to_string())
         }
@@ -116,11 +121,11 @@ impl HistoryRecord {
     }
 
     /// Its contribution to the state hash.
-    pub(crate) fn part(&self, key: &HistoryKey) -> Part {
-        part_of(crate::encoding::record_kind::HISTORY, &(key.name(), self.body()))
+    fn part(&self, key: &HistoryKey) -> Part {
+        part_of(KIND, &(key.name(), self.body()))
     }
 
-    pub(crate) fn belongs_to(&self, key: &HistoryKey) -> bool {
+    fn belongs_to(&self, key: &HistoryKey) -> bool {
         match (key, self) {
             (HistoryKey::Sample(id), Self::Sample(sample)) => *id == sample.id && (1..=u64::MAX / 2).contains(id),
             (HistoryKey::Policy, Self::Policy(_))
@@ -132,7 +137,48 @@ impl HistoryRecord {
     }
 }
 
+impl Records for History {
+    fn kinds(&self) -> &'static [u8] {
+        &[KIND]
+    }
+
+    fn part(&self) -> Part {
+        self.part
+    }
+
+    fn encode(&self) -> Box<dyn Iterator<Item = Encoded> + Send + '_> {
+        Box::new(self.records().map(|(name, record)| (key(KIND, &name.name()), Protobuf::wrap(&record.body()))))
+    }
+
+    fn restore(&mut self, _: u8, name: &[u8], value: &[u8]) -> Result<(), String> {
+        let (key, record) = HistoryRecord::read(name, Protobuf::body(value)?)?;
+        if !record.belongs_to(&key) {
+            return Err("its value does not match its key".to_owned());
+        }
+        if self.get(&key).is_some() {
+            return Err(DUPLICATE.to_owned());
+        }
+        self.put(key, Some(record));
+        Ok(())
+    }
+
+    fn check_invariants(&self, state: &State, _: &State) -> Result<(), String> {
+        let revisions = || self.samples().map(|sample| sample.revision);
+        ensure(revisions().chain([state.revision]).is_sorted(), "samples are numbered in the order of their revisions")
+    }
+}
+
 impl History {
+    /// Stores a record, or deletes it if `None`.
+    pub(super) fn put(&mut self, key: HistoryKey, record: Option<HistoryRecord>) {
+        let removed = self.get(&key).map(|before| before.part(&key));
+        self.part.replace(removed, record.as_ref().map(|record| record.part(&key)));
+        match record {
+            Some(record) => self.insert(key, record),
+            None => self.remove(&key),
+        }
+    }
+
     pub(crate) fn get(&self, key: &HistoryKey) -> Option<HistoryRecord> {
         Some(match key {
             HistoryKey::Policy => HistoryRecord::Policy(self.policy.as_deref()?.clone()),
@@ -146,7 +192,7 @@ impl History {
         })
     }
 
-    pub(crate) fn records(&self) -> impl Iterator<Item = (HistoryKey, HistoryRecord)> {
+    fn records(&self) -> impl Iterator<Item = (HistoryKey, HistoryRecord)> {
         let schemas = self
             .schemas
             .iter()
@@ -161,8 +207,8 @@ impl History {
             .filter_map(|key| self.get(&key).map(|record| (key, record)))
     }
 
-    /// Adds or replaces a record, which must belong to its key. The caller updates the state hash.
-    pub(crate) fn insert(&mut self, key: HistoryKey, record: HistoryRecord) {
+    /// Adds or replaces a record, which must belong to its key.
+    fn insert(&mut self, key: HistoryKey, record: HistoryRecord) {
         match (key, record) {
             (HistoryKey::Policy, HistoryRecord::Policy(policy)) => self.policy = Some(Arc::new(policy)),
             (HistoryKey::Sample(id), HistoryRecord::Sample(sample)) => {
@@ -183,8 +229,8 @@ impl History {
         }
     }
 
-    /// Removes a record. The caller updates the state hash.
-    pub(super) fn remove(&mut self, key: &HistoryKey) {
+    /// Removes a record.
+    fn remove(&mut self, key: &HistoryKey) {
         match key {
             HistoryKey::Policy => self.policy = None,
             HistoryKey::Sample(id) => {

@@ -6,8 +6,8 @@ use unum_proto::stored::{AlterHistory, CreateBaseline, DropBaseline, HistoryChan
 
 use super::*;
 use crate::access::{self, AccountChange, ActiveRoles};
-use crate::apply::change::{CatalogChange, Changed};
-use crate::{Command, Outcome, Record, StampedPush};
+use crate::change::{CatalogChange, Changed};
+use crate::{Command, Outcome, StampedPush};
 
 const MINUTE_US: i64 = 60_000_000;
 
@@ -63,9 +63,7 @@ impl Catalog {
 
     /// Continues from the encoded records, as after a restart.
     fn restore(&mut self) {
-        let records =
-            self.state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
-        let restored = State::restore(self.state.revision, records).unwrap();
+        let restored = self.state.restored();
         assert_eq!((restored.hash(), restored.bytes()), (self.state.hash(), self.state.bytes()));
         self.state = restored;
     }

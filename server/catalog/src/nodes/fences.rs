@@ -3,24 +3,23 @@
 //! A fence takes about 12 bytes, and appears in no table or sample. One lowest epoch for all names would take less, but
 //! would reject a new publisher that has not registered.
 
+use crate::State;
+use crate::encoding::record_map::{RecordMap, encode_as};
+use crate::encoding::records::{Records, ensure};
+use crate::transition::Transition;
 use imbl::OrdSet;
 use unum_proto::model::NodeKey;
 use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64;
-
-use crate::encoding::record_kind::FENCES;
-use crate::encoding::record_map::RecordMap;
-use crate::encoding::state_hash::Part;
 
 const FENCES_MAX: usize = 200_000;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Fences {
     /// By the revision that created them.
-    pub(crate) records: RecordMap<FENCES, u64, stored::Fences>,
+    records: RecordMap<b'F', u64, stored::Fences>,
     /// The name's hash, the epoch and the revision of each fence.
     index: OrdSet<(u64, u64, u64)>,
-    pub(crate) bytes: u64,
 }
 
 fn hash_of(node: &NodeKey) -> u64 {
@@ -38,24 +37,43 @@ impl Fences {
         self.index.range((name, 0, 0)..=(name, u64::MAX, u64::MAX)).next_back().map(|(_, epoch, _)| *epoch)
     }
 
-    pub(crate) fn insert(&mut self, whole: &mut Part, revision: u64, record: stored::Fences) {
+    fn insert(&mut self, revision: u64, record: stored::Fences) {
         self.index.extend(entries(revision, &record));
-        self.records.put(whole, revision, Some(record));
-        self.bytes += self.records[&revision].part().bytes;
+        self.records.put(revision, Some(record));
     }
 
     /// Adds fences, and deletes the oldest beyond the limit.
-    pub(crate) fn add(&mut self, whole: &mut Part, revision: u64, nodes: &[(NodeKey, u64)]) {
+    fn add(&mut self, revision: u64, nodes: &[(NodeKey, u64)]) {
         let (names, epochs) = nodes.iter().map(|(node, epoch)| (hash_of(node), *epoch)).unzip();
-        self.insert(whole, revision, stored::Fences { names, epochs });
+        self.insert(revision, stored::Fences { names, epochs });
         while self.index.len() > FENCES_MAX
             && let Some((oldest, record)) = self.records.get_min().cloned()
         {
             for entry in entries(oldest, &record) {
                 self.index.remove(&entry);
             }
-            self.bytes -= record.part().bytes;
-            self.records.put(whole, oldest, None);
+            self.records.put(oldest, None);
         }
+    }
+}
+
+impl Records for Fences {
+    encode_as!(records);
+
+    fn restore(&mut self, _: u8, name: &[u8], value: &[u8]) -> Result<(), String> {
+        let (key, record) = self.records.decode_new(name, value)?;
+        self.insert(key, record);
+        Ok(())
+    }
+
+    fn check_invariants(&self, _: &State, rebuilt: &State) -> Result<(), String> {
+        ensure(self.index == rebuilt.fences.index, "the index of fences matches their records")
+    }
+}
+
+impl Transition<'_> {
+    /// Keeps these nodes from using their epochs, or earlier ones, again.
+    pub(crate) fn add_fences(&mut self, nodes: &[(NodeKey, u64)]) {
+        self.state.fences.add(self.state.revision, nodes);
     }
 }

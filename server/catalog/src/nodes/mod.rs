@@ -6,5 +6,5 @@ pub(crate) mod node;
 pub mod pace;
 pub(crate) mod publisher;
 pub(crate) mod publisher_identity;
+pub(crate) mod records;
 pub(crate) mod refusal;
-mod registration;

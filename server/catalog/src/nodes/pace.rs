@@ -5,7 +5,13 @@
 pub use unum_proto::stored::Pace;
 
 use crate::State;
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
+
+record_map! {
+    /// Empty until the cluster is first paced.
+    pub(crate) struct PaceRecord(RecordMap<b'A', (), Pace>);
+}
 
 /// The pace of a healthy cluster, in percent.
 pub const UNPACED_PERCENT: u32 = 100;
@@ -59,7 +65,7 @@ impl Transition<'_> {
         };
         let earlier_peak = self.state.pace_record().filter(is_recent).map_or(0, |pace| pace.peak_percent);
         let pace = Pace { percent, peak_percent: percent.max(earlier_peak), changed_at_us: self.at_us };
-        self.state.pace.put(&mut self.state.whole, (), Some(pace));
+        self.state.pace.put((), Some(pace));
         Ok(())
     }
 }

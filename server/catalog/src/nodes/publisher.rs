@@ -3,7 +3,17 @@
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{Instance, NodeKey};
 
+use crate::encoding::codec::{Postcard, Text};
+use crate::encoding::record_map::record_map;
+use crate::encoding::records::ensure;
+use crate::transition::Transition;
 use crate::{NodeStatus, State};
+
+record_map! {
+    /// The lease on each registered node name.
+    pub struct Publishers(RecordMap<b'p', NodeKey, Publisher, Text, Postcard>);
+    invariants: check_leases
+}
 
 /// The holder of the lease on a node name. Removing the node deletes this record and frees the name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,4 +85,21 @@ impl Publisher {
             since.format("%Y-%m-%d %H:%M:%S UTC"),
         )
     }
+}
+
+impl Transition<'_> {
+    pub(crate) fn put_publisher(&mut self, node: NodeKey, publisher: Publisher) {
+        self.state.publishers.put(node, Some(publisher));
+    }
+
+    /// Deletes the lease on a node name.
+    pub(crate) fn remove_publisher(&mut self, node: &NodeKey) {
+        self.state.publishers.put(node.clone(), None);
+        self.forget_publisher_identity(node);
+    }
+}
+
+fn check_leases(state: &State) -> Result<(), String> {
+    let is_newest = state.publishers.iter().all(|(node, lease)| lease.epoch == state.last_epoch(node));
+    ensure(is_newest, "a lease has the highest epoch of its name")
 }

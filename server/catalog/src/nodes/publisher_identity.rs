@@ -1,14 +1,21 @@
 //! The identity that pushes under a node's lease, and whether its credentials are still valid.
 
-use std::sync::Arc;
-
 use unum_proto::model::{HostName, NodeKey, Principal, Who};
 use unum_proto::stored::{IdentifyPublisher, PublisherIdentity};
 
+use crate::State;
 use crate::access::ActiveRoles;
-use crate::apply::change::Changed;
+use crate::change::Changed;
+use crate::encoding::codec::Text;
+use crate::encoding::record_map::record_map;
+use crate::encoding::records::ensure;
 use crate::transition::Transition;
-use crate::{Hashed, State};
+
+record_map! {
+    /// Who pushes under each lease, if authentication is enabled.
+    pub(crate) struct Identities(RecordMap<b'w', NodeKey, PublisherIdentity, Text>);
+    invariants: check_identities
+}
 
 /// How long after a revocation a push may still arrive on a connection that is about to be closed.
 const REVOCATION_DELAY_US: i64 = 5_000_000;
@@ -80,12 +87,17 @@ impl Transition<'_> {
         if self.state.publishers.get(&node).is_none_or(|publisher| publisher.epoch != epoch) {
             return Changed::Nothing;
         }
-        let identity = Hashed::publisher_identity(&node, identity);
-        let added = identity.part();
-        let before = self.state.publisher_identities.insert(node, Arc::new(identity));
-        self.state.replaced(before.map(|before| before.part()), Some(added));
+        self.state.publisher_identities.put(node, Some(identity));
         Changed::Made
     }
+
+    pub(super) fn forget_publisher_identity(&mut self, node: &NodeKey) {
+        self.state.publisher_identities.put(node.clone(), None);
+    }
+}
+
+fn check_identities(state: &State) -> Result<(), String> {
+    ensure(state.publisher_identities.keys().all(|node| state.publishers.contains_key(node)), "an identity has a lease")
 }
 
 pub(crate) fn principal_of(identity: &PublisherIdentity) -> Option<Principal> {
@@ -101,8 +113,8 @@ mod tests {
     use unum_proto::model::{Evidence, FeatureLevel, Instance, Registration};
 
     use super::*;
-    use crate::apply::change::CatalogChange;
-    use crate::{Command, Outcome, Proposal, Record};
+    use crate::change::CatalogChange;
+    use crate::{Command, Outcome, Proposal};
 
     const HOST: &str = "node/unum-host/db1";
 
@@ -159,8 +171,7 @@ mod tests {
         assert_eq!(identify(&mut state, epoch, "user/root"), Outcome::Changed(Ok(Changed::Made)));
         assert_eq!(identify(&mut state, epoch - 1, HOST), Outcome::Changed(Ok(Changed::Nothing)));
 
-        let records = state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
-        let mut restored = State::restore(state.revision, records).unwrap();
+        let mut restored = state.restored();
         assert_eq!(restored.hash(), state.hash());
         assert_eq!(restored.publisher_credentials(&node()), credentials("user/root", AuthMethod::Certificate, true));
 

@@ -9,8 +9,11 @@ use std::sync::Arc;
 use unum_proto::model::{PROVENANCE_COLUMNS, PushOutcome, RESERVED_TABLES, TableName, TableSchema};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::encoding::codec::{NameCodec, Postcard, ValueCodec};
+use crate::encoding::records::{Encoded, key};
 use crate::settings::ConfigRefusal;
-use crate::{Command, KnownSchema, Outcome, Record, RecordKey, State};
+use crate::tables::records::{decode_owner, decode_schema};
+use crate::{Command, KnownSchema, Outcome, State};
 
 /// The key prefixes of nodes, schemas, table snapshots and configuration, in the order that [`convert`] needs.
 pub const PREFIXES: [&[u8]; 4] = [b"n/", b"s/", b"t/", b"c/"];
@@ -28,22 +31,25 @@ pub fn convert(
     stored: Vec<(Vec<u8>, Vec<u8>)>,
     commands: Vec<(u64, Command)>,
 ) -> Result<(State, BTreeSet<String>), String> {
-    let (mut records, mut actual) = (Vec::new(), 0u64);
-    for (key, bytes) in stored {
-        let record = Record::read(&key, &bytes).map_err(|error| error.to_string())?;
+    let (mut schemas, mut actual) = (Vec::new(), 0u64);
+    for (key, bytes) in &stored {
+        let corrupt = |why: String| format!("record {} does not decode: {why}", key.escape_ascii());
+        let mut name = Vec::new();
+        match key.as_slice() {
+            [b's', ..] => schemas.push(decode_schema(bytes).map_err(corrupt)?),
+            [b't', _, owner @ ..] => name = Postcard::encode_name(&decode_owner(owner).map_err(corrupt)?),
+            _ => {}
+        }
         // Hash the stored bytes, because decoding converts node and schema records, which changes their hashes.
-        let name = match &record.0 {
-            RecordKey::Snapshot(node, table) => postcard::to_stdvec(&(node, table)).expect("names always encode"),
-            _ => Vec::new(),
-        };
-        actual = actual.wrapping_add(xxh3_64(&[&key[..1], &name, &bytes[1..]].concat()));
-        records.push(record);
+        actual = actual.wrapping_add(xxh3_64(&[&key[..1], &name, bytes.get(1..).unwrap_or_default()].concat()));
     }
     if actual != hash {
         return Err(format!("the catalog at revision {revision} has hash {actual:016x} instead of {hash:016x}"));
     }
-    let mut names = Names::of(&records, &commands);
-    let mut state = State::restore(revision, records.into_iter().map(|record| names.rename_record(record)))?;
+
+    let mut names = Names::of(&schemas, &commands);
+    let records: Result<Vec<_>, _> = stored.into_iter().map(|record| names.rename_record(record)).collect();
+    let mut state = State::decode(revision, records?)?;
     for (index, mut command) in commands {
         if let Command::Pushes { pushes, .. } = &mut command {
             for push in pushes.iter_mut().map(|stamped| &mut stamped.push) {
@@ -94,17 +100,13 @@ fn unused(name: &str, is_used: impl Fn(&str) -> bool) -> String {
 }
 
 impl Names {
-    fn of(records: &[(RecordKey, Record)], commands: &[(u64, Command)]) -> Self {
+    fn of(schemas: &[KnownSchema], commands: &[(u64, Command)]) -> Self {
         let mut names = Self::default();
         let mut add = |schema: &TableSchema| {
             let columns = schema.columns.iter().map(|column| column.name.to_string());
             names.used.entry(schema.name.to_string()).or_default().extend(columns);
         };
-        for (_, record) in records {
-            if let Record::Schema(schema) = record {
-                add(schema);
-            }
-        }
+        schemas.iter().for_each(|schema| add(schema));
         for (_, command) in commands {
             if let Command::Pushes { pushes, .. } = command {
                 pushes.iter().flat_map(|stamped| &stamped.push.tables).for_each(|table| add(&table.schema));
@@ -113,15 +115,18 @@ impl Names {
         names
     }
 
-    fn rename_record(&mut self, record: (RecordKey, Record)) -> (RecordKey, Record) {
-        match record {
-            (_, Record::Schema(schema)) => {
-                let schema = self.rename(&schema, false);
-                (RecordKey::Schema(schema.name.clone()), Record::Schema(KnownSchema::of_old_record(schema)))
+    fn rename_record(&mut self, (name, value): Encoded) -> Result<Encoded, String> {
+        Ok(match name.as_slice() {
+            [b's', ..] => {
+                let schema = KnownSchema::of_old_record(self.rename(&*decode_schema(&value)?, false));
+                (key(b's', schema.name.as_str().as_bytes()), Postcard::encode_value(&schema))
             }
-            (RecordKey::Snapshot(node, table), rows) => (RecordKey::Snapshot(node, self.rename_table(&table)), rows),
-            other => other,
-        }
+            [b't', _, owner @ ..] => {
+                let (node, table) = decode_owner(owner)?;
+                (key(b't', format!("{node}/{}", self.rename_table(&table)).as_bytes()), value)
+            }
+            _ => (name, value),
+        })
     }
 
     fn rename_table(&mut self, table: &TableName) -> TableName {

@@ -18,7 +18,7 @@ pub(crate) mod refusals;
 use unum_proto::model::FeatureLevel;
 
 pub use self::builtin_rules::level_of_builtin_rule;
-pub(crate) use self::config::HeldTypeValues;
+pub(crate) use self::config::{HeldTypeValues, index_type_value};
 use crate::transition::Transition;
 use crate::{Command, State};
 

@@ -32,12 +32,12 @@ impl Transition<'_> {
         if self.state.rules.counters().alert_cluster_id == 0 {
             self.count(|counters| counters.alert_cluster_id = delivered.cluster_id);
         }
-        self.put_rule_record(RuleKey::Delivery(delivered.destination), Some(RuleRecord::Delivery(Arc::new(delivery))));
+        self.state.rules.put(RuleKey::Delivery(delivered.destination), Some(RuleRecord::Delivery(Arc::new(delivery))));
         let all = &self.state.rules.deliveries;
         if all.len() > DELIVERIES_MAX
             && let Some((&oldest, _)) = all.iter().min_by_key(|(_, delivery)| delivery.revision)
         {
-            self.put_rule_record(RuleKey::Delivery(oldest), None);
+            self.state.rules.put(RuleKey::Delivery(oldest), None);
         }
         Ok(())
     }

@@ -15,7 +15,7 @@ use super::{
     FLEET_OPEN_MAX, FLEET_RESOLVED_MAX, FLEET_ROWS_MAX, OPEN_MAX, OPEN_PER_RULE_MAX, RESOLVED_MAX, RULES_MAX,
     TEXT_BYTES_MAX, VALUE_BYTES_MAX, identity, incidents,
 };
-use crate::apply::change::Changed;
+use crate::change::Changed;
 use crate::transition::Transition;
 
 /// The maximum total length of the table names in a rule result. Every finding from that result stores a copy of the

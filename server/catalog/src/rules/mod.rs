@@ -30,6 +30,7 @@ pub use self::incidents::{Explanations, INCIDENT_RULE, incident_details};
 pub use self::record::{RuleKey, RuleRecord};
 use crate::State;
 use crate::access::{Denied, Privilege, Rights, TableVisibility};
+use crate::encoding::state_hash::Part;
 
 /// Maximum number of rules in a catalog.
 pub const RULES_MAX: usize = 200;
@@ -107,6 +108,8 @@ pub fn identity(row: &RuleRow) -> (&str, &str, &str) {
 /// All rules and findings. Cloning is cheap.
 #[derive(Debug, Clone, Default)]
 pub struct Rules {
+    /// The hash and size of all records.
+    part: Part,
     rules: OrdMap<String, Arc<Rule>>,
     findings: OrdMap<u64, Arc<Finding>>,
     /// Absent until first changed.

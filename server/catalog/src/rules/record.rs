@@ -6,8 +6,13 @@ use prost::Message;
 use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters};
 
 use super::Rules;
+use crate::State;
+use crate::encoding::codec::Protobuf;
+use crate::encoding::records::{DUPLICATE, Encoded, Records, ensure, key};
 use crate::encoding::state_hash::{Part, part_of};
 use crate::transition::Transition;
+
+const KIND: u8 = b'i';
 
 const COUNTERS: u8 = b'c';
 const RULE: u8 = b'r';
@@ -41,7 +46,7 @@ pub enum RuleRecord {
 
 impl RuleKey {
     /// The record key without its kind.
-    pub(crate) fn name(&self) -> Vec<u8> {
+    fn name(&self) -> Vec<u8> {
         match self {
             Self::Counters => vec![COUNTERS],
             Self::Rule(name) => [&[RULE][..], name.as_bytes()].concat(),
@@ -63,7 +68,7 @@ impl RuleKey {
 
 impl RuleRecord {
     /// The protobuf encoding.
-    pub(crate) fn body(&self) -> Vec<u8> {
+    fn body(&self) -> Vec<u8> {
         match self {
             Self::Counters(counters) => counters.encode_to_vec(),
             Self::Rule(rule) => rule.encode_to_vec(),
@@ -73,7 +78,7 @@ impl RuleRecord {
     }
 
     /// Reads what [`RuleKey::name`] and [`RuleRecord::body`] wrote.
-    pub(crate) fn read(name: &[u8], body: &[u8]) -> Result<(RuleKey, Self), String> {
+    fn read(name: &[u8], body: &[u8]) -> Result<(RuleKey, Self), String> {
         let key = RuleKey::parse(name).ok_or("invalid rule key")?;
         let record = match key {
             RuleKey::Counters => RuleCounters::decode(body).map(Self::Counters),
@@ -85,22 +90,54 @@ impl RuleRecord {
     }
 
     /// Its contribution to the state hash.
-    pub(crate) fn part(&self, key: &RuleKey) -> Part {
-        part_of(crate::encoding::record_kind::RULES, &(key.name(), self.body()))
+    fn part(&self, key: &RuleKey) -> Part {
+        part_of(KIND, &(key.name(), self.body()))
+    }
+}
+
+impl Records for Rules {
+    fn kinds(&self) -> &'static [u8] {
+        &[KIND]
     }
 
-    pub(crate) fn belongs_to(&self, key: &RuleKey) -> bool {
-        matches!(
-            (key, self),
-            (RuleKey::Counters, Self::Counters(_))
-                | (RuleKey::Rule(_), Self::Rule(_))
-                | (RuleKey::Finding(_), Self::Finding(_))
-                | (RuleKey::Delivery(_), Self::Delivery(_))
-        )
+    fn part(&self) -> Part {
+        self.part
+    }
+
+    fn encode(&self) -> Box<dyn Iterator<Item = Encoded> + Send + '_> {
+        Box::new(self.records().map(|(name, record)| (key(KIND, &name.name()), Protobuf::wrap(&record.body()))))
+    }
+
+    fn restore(&mut self, _: u8, name: &[u8], value: &[u8]) -> Result<(), String> {
+        let (key, record) = RuleRecord::read(name, Protobuf::body(value)?)?;
+        if self.get(&key).is_some() {
+            return Err(DUPLICATE.to_owned());
+        }
+        self.put(key, Some(record));
+        Ok(())
+    }
+
+    fn check_invariants(&self, _: &State, rebuilt: &State) -> Result<(), String> {
+        let copy = &rebuilt.rules;
+        ensure(self.open == copy.open, "the index of open findings matches their records")?;
+        ensure(
+            self.resolved == copy.resolved && self.resolved_by_rule == copy.resolved_by_rule,
+            "the indexes of resolved findings match their records",
+        )?;
+        ensure(self.open.iter().all(|(rule, _)| self.rules.contains_key(rule)), "an open finding has a rule")
     }
 }
 
 impl Rules {
+    /// Stores a record, or deletes it if `None`.
+    pub(super) fn put(&mut self, key: RuleKey, record: Option<RuleRecord>) {
+        let removed = self.remove(&key).map(|before| before.part(&key));
+        self.part.replace(removed, record.as_ref().map(|record| record.part(&key)));
+        if let Some(record) = record {
+            self.insert(key, record);
+        }
+    }
+
     pub(crate) fn get(&self, key: &RuleKey) -> Option<RuleRecord> {
         match key {
             RuleKey::Counters => self.counters.map(RuleRecord::Counters),
@@ -110,7 +147,7 @@ impl Rules {
         }
     }
 
-    pub(crate) fn records(&self) -> impl Iterator<Item = (RuleKey, RuleRecord)> {
+    fn records(&self) -> impl Iterator<Item = (RuleKey, RuleRecord)> {
         std::iter::once(RuleKey::Counters)
             .chain(self.rules.keys().cloned().map(RuleKey::Rule))
             .chain(self.findings.keys().copied().map(RuleKey::Finding))
@@ -118,8 +155,8 @@ impl Rules {
             .filter_map(|key| self.get(&key).map(|record| (key, record)))
     }
 
-    /// Adds a record, which must be new and belong to its key. The caller updates the state hash.
-    pub(crate) fn insert(&mut self, key: RuleKey, record: RuleRecord) {
+    /// Adds a record, which must be new and belong to its key.
+    fn insert(&mut self, key: RuleKey, record: RuleRecord) {
         match (key, record) {
             (RuleKey::Counters, RuleRecord::Counters(counters)) => self.counters = Some(counters),
             (RuleKey::Rule(name), RuleRecord::Rule(rule)) => {
@@ -165,26 +202,18 @@ impl Rules {
 
 impl Transition<'_> {
     pub(super) fn put_rule(&mut self, name: &str, rule: Option<Rule>) {
-        self.put_rule_record(RuleKey::Rule(name.to_owned()), rule.map(|rule| RuleRecord::Rule(Arc::new(rule))));
+        self.state.rules.put(RuleKey::Rule(name.to_owned()), rule.map(|rule| RuleRecord::Rule(Arc::new(rule))));
     }
 
     pub(super) fn put_finding(&mut self, id: u64, finding: Option<Finding>) {
-        self.put_rule_record(RuleKey::Finding(id), finding.map(|finding| RuleRecord::Finding(Arc::new(finding))));
+        self.state.rules.put(RuleKey::Finding(id), finding.map(|finding| RuleRecord::Finding(Arc::new(finding))));
     }
 
     /// Changes the counters, and returns their new values.
     pub(super) fn count(&mut self, change: impl FnOnce(&mut RuleCounters)) -> RuleCounters {
         let mut counters = self.state.rules.counters();
         change(&mut counters);
-        self.put_rule_record(RuleKey::Counters, Some(RuleRecord::Counters(counters)));
+        self.state.rules.put(RuleKey::Counters, Some(RuleRecord::Counters(counters)));
         counters
-    }
-
-    pub(super) fn put_rule_record(&mut self, key: RuleKey, record: Option<RuleRecord>) {
-        let removed = self.state.rules.remove(&key).map(|before| before.part(&key));
-        self.state.replaced(removed, record.as_ref().map(|record| record.part(&key)));
-        if let Some(record) = record {
-            self.state.rules.insert(key, record);
-        }
     }
 }

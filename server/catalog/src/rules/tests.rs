@@ -9,8 +9,8 @@ use unum_proto::stored::{
 };
 
 use super::*;
-use crate::apply::change::Changed;
-use crate::{Command, Outcome, Record};
+use crate::change::Changed;
+use crate::{Command, Outcome};
 
 const SECOND: i64 = 1_000_000;
 
@@ -140,9 +140,7 @@ impl Catalog {
     }
 
     fn assert_restores(&self) {
-        let records =
-            self.state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
-        let restored = State::restore(self.state.revision, records).unwrap();
+        let restored = self.state.restored();
         assert_eq!(restored.hash(), self.state.hash());
         let (rules, expected) = (restored.rules(), self.state.rules());
         assert_eq!((&rules.open, &rules.resolved), (&expected.open, &expected.resolved));

@@ -4,13 +4,20 @@ use std::collections::BTreeMap;
 
 use unum_proto::model::secrets::is_secret_value_in_apply;
 use unum_proto::model::{CONFIG_TABLE, ConfigType, ConfigValue, MASK, NodeKey, NodeName, ValueRef};
+use unum_proto::stored::ServiceKey;
 use unum_proto::stored::{Declaration, Declarations, TypeValue};
 
 use super::change::Assignment;
 use super::type_values::TypeKey;
 use crate::State;
+use crate::encoding::record_map::record_map;
 use crate::tables::pushed_rows::rows;
 use crate::transition::Transition;
+
+record_map! {
+    /// The settings and sealing keys of each service.
+    pub(crate) struct Services(RecordMap<b'D', NodeName, Declarations>);
+}
 
 impl Assignment {
     /// Sets a value for a service that has no nodes. The key carries the type, because this postcard type cannot gain a
@@ -114,6 +121,18 @@ impl State {
 }
 
 impl Transition<'_> {
+    pub(crate) fn forget_declarations(&mut self, node_type: NodeName) {
+        self.state.declarations.put(node_type, None);
+    }
+
+    pub(super) fn edit_service_keys(&mut self, node_type: &NodeName, edit: impl FnOnce(&mut Vec<ServiceKey>)) {
+        let state = &mut *self.state;
+        let Some(known) = state.declarations.get(node_type) else { return };
+        let mut service: Declarations = known.value().clone();
+        edit(&mut service.keys);
+        state.declarations.put(node_type.clone(), Some(service));
+    }
+
     /// Declares a key that only older publishers have, so that its new value stays listed after they have gone.
     pub(super) fn declare_key(&mut self, name: &TypeKey) {
         let state = &mut *self.state;
@@ -123,7 +142,7 @@ impl Transition<'_> {
             .settings
             .extend(state.nodes_of_type(&name.0).find_map(|node| state.declared_by(node).remove(&name.1)));
         declarations.settings.sort_by(|a, b| a.key.cmp(&b.key));
-        state.declarations.put(&mut state.whole, name.0.clone(), Some(declarations));
+        state.declarations.put(name.0.clone(), Some(declarations));
     }
 
     /// Makes a node's settings those of its service, unless a newer publisher has declared others.
@@ -146,7 +165,7 @@ impl Transition<'_> {
         if known.is_none_or(|known| known.settings != settings) {
             let keys = known.map(|known| known.keys.clone()).unwrap_or_default();
             let declarations = Declarations { epoch, settings, keys };
-            state.declarations.put(&mut state.whole, node.node_type.clone(), Some(declarations));
+            state.declarations.put(node.node_type.clone(), Some(declarations));
         }
     }
 }

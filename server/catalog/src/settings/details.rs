@@ -3,15 +3,55 @@
 //! A canonical value replaces the desired value, so drift, enforcement and rollback all compare the node's own
 //! spelling. The change keeps the value as it was requested.
 
-use std::sync::Arc;
-
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigValue};
 use unum_proto::stored::{ReportDetails, TargetDetails};
 
 use super::records::{ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Setting};
 use super::rows::config_row;
+use crate::encoding::record_map::{RecordMap, encode_as, read_as_map};
+use crate::encoding::records::{Records, ensure};
+use crate::replay::{HeldTypeValues, index_type_value};
 use crate::transition::Transition;
 use crate::{Hashed, State};
+
+/// Extra fields for the targets of changes: a warning, override flags and, at level 4, type values.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Details {
+    records: RecordMap<b'g', (ChangeId, Setting), TargetDetails>,
+    held_type_values: HeldTypeValues,
+}
+
+read_as_map!(Details, records, (ChangeId, Setting), Hashed<TargetDetails>);
+
+impl Details {
+    /// At level 4, the values of node types.
+    pub(crate) fn held_type_values(&self) -> &HeldTypeValues {
+        &self.held_type_values
+    }
+
+    fn put(&mut self, key: (ChangeId, Setting), details: TargetDetails) {
+        index_type_value(&mut self.held_type_values, key.0, &key.1, &details);
+        self.records.put(key, (details != TargetDetails::default()).then_some(details));
+    }
+}
+
+impl Records for Details {
+    encode_as!(records);
+
+    fn restore(&mut self, _: u8, name: &[u8], value: &[u8]) -> Result<(), String> {
+        let (key, record) = self.records.decode_new(name, value)?;
+        self.put(key, record);
+        Ok(())
+    }
+
+    fn check_invariants(&self, state: &State, rebuilt: &State) -> Result<(), String> {
+        ensure(
+            self.held_type_values.keys().eq(rebuilt.target_details.held_type_values.keys()),
+            "held type values match their records",
+        )?;
+        ensure(self.keys().all(|(id, setting)| state.target(*id, setting).is_some()), "details have a target")
+    }
+}
 
 impl State {
     /// The details of one target of a change, if it has any.
@@ -40,12 +80,7 @@ impl Transition<'_> {
         if type_value != details.type_value.as_ref() {
             self.affected.types.insert(setting.node.node_type.clone());
         }
-        self.state.index_type_value(change, setting, &details);
-        let key = (change, setting.clone());
-        let removed = self.state.target_details.remove(&key).map(|record| record.part());
-        let record = (details != TargetDetails::default()).then(|| Hashed::target_details(&key, details));
-        self.state.replaced_in_change(removed, record.as_ref().map(Hashed::part));
-        self.state.target_details.extend(record.map(|record| (key, Arc::new(record))));
+        self.state.target_details.put((change, setting.clone()), details);
     }
 
     /// Changes some of the details of a target.

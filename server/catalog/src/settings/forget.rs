@@ -8,7 +8,7 @@ use super::database::Database;
 use super::records::{ConfigRecordKey, Setting};
 use super::type_values::TypeKey;
 use crate::State;
-use crate::apply::change::Nodes;
+use crate::change::Nodes;
 use crate::transition::Transition;
 
 impl State {

@@ -92,7 +92,7 @@ impl Transition<'_> {
             if is_set {
                 // This changes no node's values, so it notifies none.
                 let accepted = TypeValue { is_accepted: true, ..value.clone() };
-                self.state.type_values.put(&mut self.state.whole, (key, change), Some(accepted));
+                self.state.type_values.put((key, change), Some(accepted));
             } else if is_rejected && is_new_value && self.state.is_rejected_by_all(change, &setting) {
                 self.withdraw_type_value(key, change);
             }

@@ -5,7 +5,6 @@
 //! The step that trips the guard also creates the rollback.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use unum_common::fault_injection::{Bug, planted};
 use unum_proto::model::{ChangeId, MASK};
@@ -14,8 +13,17 @@ use unum_proto::stored::{Rollout, RolloutAction, RolloutState, RolloutStep, Star
 use super::change::{ConfigIntent, ConfigProposal, ConfigRefusal};
 use super::records::{Target, TargetState};
 use super::rows::config_row;
+use crate::State;
+use crate::encoding::codec::BigEndian;
+use crate::encoding::record_map::record_map;
+use crate::encoding::records::ensure;
 use crate::transition::Transition;
-use crate::{Hashed, State};
+
+record_map! {
+    /// The guarded rollouts by change ID.
+    pub(crate) struct Rollouts(RecordMap<b'o', u64, Rollout, BigEndian>);
+    invariants: check_rollouts
+}
 
 /// The maximum number of stages.
 pub const STAGES_MAX: usize = 10;
@@ -235,9 +243,13 @@ impl Transition<'_> {
             self.notify_unconfirmed(id.into());
         }
         let (version, updated_at_us) = (self.state.revision, self.at_us);
-        let record = rollout.map(|rollout| Hashed::rollout(id, Rollout { version, updated_at_us, ..rollout }));
-        let removed = self.state.rollouts.remove(&id).map(|record| record.part());
-        self.state.replaced_in_change(removed, record.as_ref().map(Hashed::part));
-        self.state.rollouts.extend(record.map(|record| (id, Arc::new(record))));
+        self.state.rollouts.put(id, rollout.map(|rollout| Rollout { version, updated_at_us, ..rollout }));
     }
+}
+
+fn check_rollouts(state: &State) -> Result<(), String> {
+    ensure(
+        state.rollouts.keys().all(|id| state.config.changes.contains_key(&ChangeId::from(*id))),
+        "a rollout has a change",
+    )
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use unum_proto::model::{ConfigValue, NodeKey, NodeName, Who};
 use unum_proto::pki::sealed_secret::{Sealed, SealingKey};
-use unum_proto::stored::{Declarations, PublisherIdentity, ServiceKey, TypeValue};
+use unum_proto::stored::{PublisherIdentity, ServiceKey, TypeValue};
 
 use super::records::{ConfigRecord, ConfigRecordKey};
 use crate::State;
@@ -60,11 +60,11 @@ impl State {
         value.sealed.iter().find_map(|text| Sealed::of_text(text)?.addressed_to(key)).map(ConfigValue::Sealed)
     }
 
-    /// A copy for reading the values of a process whose key is not registered yet. Its hash is wrong.
+    /// A copy for reading the values of a process whose key is not registered yet.
     #[must_use]
     pub fn with_sealing_key(&self, node: &NodeKey, key: SealingKey) -> Self {
         let mut state = self.clone();
-        state.set_config(&ConfigRecordKey::SealingKey(node.clone()), Some(ConfigRecord::SealingKey(key)));
+        state.config.put(&ConfigRecordKey::SealingKey(node.clone()), Some(ConfigRecord::SealingKey(key)));
         state
     }
 }
@@ -101,13 +101,5 @@ impl Transition<'_> {
         for node_type in Vec::from_iter(services.map(|(name, _)| name.clone())) {
             self.edit_service_keys(&node_type, |keys| keys.retain(|key| key.who != who));
         }
-    }
-
-    fn edit_service_keys(&mut self, node_type: &NodeName, edit: impl FnOnce(&mut Vec<ServiceKey>)) {
-        let state = &mut *self.state;
-        let Some(known) = state.declarations.get(node_type) else { return };
-        let mut service: Declarations = known.value().clone();
-        edit(&mut service.keys);
-        state.declarations.put(&mut state.whole, node_type.clone(), Some(service));
     }
 }

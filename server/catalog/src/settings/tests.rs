@@ -14,8 +14,8 @@ use unum_proto::pki::sealed_secret::OpeningKey;
 use unum_proto::stored::{self, ReportDetails};
 
 use super::*;
-use crate::apply::change::{CatalogChange, Changed};
-use crate::{Command, Outcome, Record, StampedPush, State};
+use crate::change::{CatalogChange, Changed};
+use crate::{Command, Outcome, StampedPush, State};
 
 fn node(id: u8) -> NodeKey {
     NodeKey::parse("tikv", &format!("tikv_{id}")).unwrap()
@@ -44,11 +44,11 @@ impl Cluster {
         let before = self.state.clone();
         let outcome = self.state.apply(before.revision + 1, command.clone()).outcome;
         // Replaying on a restored state must give the same result: no state may live outside the records.
-        let restored = restored(&before);
-        assert_eq!(restored.whole, before.whole);
+        let restored = before.restored();
+        assert_eq!(restored.part(), before.part());
         let mut replayed = restored;
         assert_eq!(replayed.apply(before.revision + 1, command).outcome, outcome);
-        assert_eq!(replayed.whole, self.state.whole);
+        assert_eq!(replayed.part(), self.state.part());
         outcome
     }
 
@@ -122,12 +122,6 @@ impl Cluster {
     }
 }
 
-/// Rebuilds the state from its records.
-fn restored(state: &State) -> State {
-    let records = state.records().map(|(key, record)| (key, record.to_owned()));
-    State::restore(state.revision, records).unwrap()
-}
-
 fn refusal(outcome: Result<impl std::fmt::Debug, ConfigRefusal>) -> String {
     match outcome {
         Err(ConfigRefusal::Refused(why)) => why,
@@ -162,7 +156,7 @@ fn rejected_change_leaves_the_state_unchanged() {
     let open = cluster.set("pool.size", "8", &[1]).unwrap();
     let revision = cluster.state.revision;
     cluster.push(2, "warn", "5");
-    let hash = cluster.state.whole;
+    let hash = cluster.state.part();
     for (key, value, ids, part) in [
         (
             "log.level",
@@ -189,7 +183,7 @@ fn rejected_change_leaves_the_state_unchanged() {
     let moved = ConfigIntent::Set { assignments, seen: 1, canaries: None, if_revision: None, enforce: false };
     assert_eq!(cluster.propose("moved", moved), Err(ConfigRefusal::Moved));
     assert!(refusal(cluster.step(999.into(), ConfigStep::Cancel)).contains("unknown change 999"));
-    assert_eq!(cluster.state.whole, hash);
+    assert_eq!(cluster.state.part(), hash);
     assert_eq!(cluster.states(open), ["pending"]);
 }
 
@@ -428,12 +422,10 @@ fn the_canonical_value_is_enforced_and_its_override_is_rolled_back() {
 
     let rollback = cluster.propose("undo", ConfigIntent::Rollback { of: change }).unwrap().change;
     assert!(cluster.state.target_details(rollback, &Setting::new(&node(1), "timeout")).unwrap().removes_override);
-    for (key, record) in cluster.state.records() {
-        assert_eq!(Record::read(&key.bytes(), &record.bytes(&key)).unwrap(), (key, record.to_owned()));
-    }
-    let key = crate::RecordKey::TargetDetails(rollback, Setting::new(&node(1), "timeout"));
-    assert_eq!(key.bytes(), b"g/\x0a\x04tikv\x06tikv_1\x07timeout");
-    assert_eq!(cluster.state.record(&key).unwrap().bytes(&key), [3, 0x18, 1]);
+    cluster.state.check_invariants().unwrap();
+    let key = postcard::to_extend(&(rollback, Setting::new(&node(1), "timeout")), b"g/".to_vec()).unwrap();
+    assert_eq!(key, b"g/\x0a\x04tikv\x06tikv_1\x07timeout");
+    assert_eq!(cluster.state.record(&key).unwrap(), [3, 0x18, 1]);
 }
 
 #[test]
@@ -458,7 +450,7 @@ impl Cluster {
 
     /// Whether a backup would contain a text.
     fn stores(&self, text: &str) -> bool {
-        self.state.records().any(|(key, record)| String::from_utf8_lossy(&record.bytes(&key)).contains(text))
+        self.state.encoded_records().any(|(_, value)| String::from_utf8_lossy(&value).contains(text))
     }
 }
 

@@ -12,9 +12,8 @@ use unum_proto::stored::{TypeValue, TypeValueState};
 
 use super::records::{Setting, Target};
 use crate::State;
-use crate::encoding::record_kind::TYPE_VALUE;
-use crate::encoding::record_map::RecordMap;
-use crate::encoding::state_hash::Part;
+use crate::encoding::record_map::{RecordMap, encode_as};
+use crate::encoding::records::{Records, ensure};
 use crate::transition::Transition;
 
 /// A node type and one of its keys.
@@ -22,12 +21,12 @@ pub type TypeKey = (NodeName, String);
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TypeValues {
-    pub(crate) records: RecordMap<TYPE_VALUE, (TypeKey, ChangeId), TypeValue>,
+    pub(super) records: RecordMap<b'T', (TypeKey, ChangeId), TypeValue>,
     by_change: OrdMap<ChangeId, imbl::OrdSet<TypeKey>>,
 }
 
 impl TypeValues {
-    pub(crate) fn put(&mut self, whole: &mut Part, (key, change): (TypeKey, ChangeId), value: Option<TypeValue>) {
+    pub(super) fn put(&mut self, (key, change): (TypeKey, ChangeId), value: Option<TypeValue>) {
         let mut keys = self.by_change.remove(&change).unwrap_or_default();
         match value {
             Some(_) => keys.insert(key.clone()),
@@ -36,7 +35,22 @@ impl TypeValues {
         if !keys.is_empty() {
             self.by_change.insert(change, keys);
         }
-        self.records.put(whole, (key, change), value);
+        self.records.put((key, change), value);
+    }
+}
+
+impl Records for TypeValues {
+    encode_as!(records);
+
+    fn restore(&mut self, _: u8, name: &[u8], value: &[u8]) -> Result<(), String> {
+        let (key, record) = self.records.decode_new(name, value)?;
+        self.put(key, Some(record));
+        Ok(())
+    }
+
+    fn check_invariants(&self, state: &State, rebuilt: &State) -> Result<(), String> {
+        ensure(self.by_change == rebuilt.type_values.by_change, "the index of type values matches their records")?;
+        ensure(self.by_change.keys().all(|id| state.config.changes.contains_key(id)), "a type value has a change")
     }
 }
 
@@ -110,7 +124,7 @@ pub(crate) fn common_values<'a>(
 impl Transition<'_> {
     pub(crate) fn put_type_value(&mut self, key: TypeKey, change: ChangeId, value: Option<TypeValue>) {
         self.affected.types.insert(key.0.clone());
-        self.state.type_values.put(&mut self.state.whole, (key, change), value);
+        self.state.type_values.put((key, change), value);
     }
 
     /// Makes `value` the newest desired value of a key.

@@ -18,7 +18,7 @@ impl State {
         let is_waiting = |setting: &Setting, state: &TargetState| {
             *state == TargetState::Waiting && self.config.desired_of(setting).is_none()
         };
-        for (setting, change) in &self.open_targets {
+        for (setting, change) in self.config.open_targets() {
             if let Some(target) = self.target(*change, setting).filter(|target| is_waiting(setting, &target.state)) {
                 bytes += RECORD_BYTES + setting.key.len() + target.value.bytes();
             }

@@ -97,7 +97,7 @@ impl Transition<'_> {
         alter: impl Fn(&mut Vec<Value>),
     ) {
         let schema = Hashed::schema(schema);
-        self.state.replaced(Some(before.schema.part()), Some(schema.part()));
+        self.state.tables.part.replace(Some(before.schema.part()), Some(schema.part()));
         // Discard unfinished uploads instead of rewriting them. Their next part is rejected, and publishers restart.
         self.abandon_all(|_, table| table == name);
         let mut table = Table::clone(before);
@@ -113,11 +113,11 @@ impl Transition<'_> {
             // The new revision invalidates the publisher's reference to these rows, so it resends them.
             let altered = Snapshot { rows, revision: self.state.revision, ..*snapshot.value() };
             let altered = Hashed::snapshot(node, name, altered);
-            self.state.replaced(Some(snapshot.part()), Some(altered.part()));
+            self.state.tables.part.replace(Some(snapshot.part()), Some(altered.part()));
             table.snapshots.insert(node.clone(), Arc::new(altered));
         }
         table.columnar = Chunks::of(&table.snapshots, &table.pieces);
-        self.state.tables.insert(name.clone(), Arc::new(table));
+        self.state.tables.by_name.insert(name.clone(), Arc::new(table));
     }
 }
 
@@ -163,7 +163,7 @@ mod tests {
     use unum_proto::model::{NodeDescription, Push, TableSchema, TableSnapshot};
 
     use super::*;
-    use crate::apply::change::{CatalogChange, Changed};
+    use crate::change::{CatalogChange, Changed};
     use crate::tables::columnar::local_batch;
     use crate::{Command, Outcome, StampedPush, State};
 
@@ -184,8 +184,7 @@ mod tests {
         let change_key = state.revision.to_string();
         let applied = state.apply(state.revision + 1, Command::Change { at_us: 3, change_key, change });
         // The incrementally maintained hash and size must match the stored records.
-        let records = state.records().map(|(key, record)| (key, record.to_owned())).collect::<Vec<_>>();
-        assert_eq!(State::restore(state.revision, records).unwrap().whole, state.whole);
+        state.check_invariants().unwrap();
         match applied.outcome {
             Outcome::Changed(changed) => changed,
             other => panic!("{other:?}"),
@@ -213,13 +212,13 @@ mod tests {
         assert_eq!(change(&mut state, set_type(DataType::Int64)), Ok(Changed::Nothing));
         assert_eq!(state.tables.values().next().unwrap().schema.columns[0].data_type, DataType::Int64);
         assert!(shown(&state).contains("| 12 | 3 |") && shown(&state).contains("| 7 | 3 |"), "{}", shown(&state));
-        let before = state.whole;
+        let before = state.part();
         let refused = change(&mut state, set_type(DataType::Bool)).unwrap_err();
         assert!(
             refused.contains("Int64(12) of node db/1 in cluster_t.a cannot be converted to BOOLEAN without loss"),
             "{refused}"
         );
-        assert_eq!(state.whole, before);
+        assert_eq!(state.part(), before);
         assert_eq!(change(&mut state, set_type(DataType::Text)), Ok(Changed::Made));
     }
 

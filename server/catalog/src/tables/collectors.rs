@@ -4,16 +4,22 @@
 //! keeps a record, so that its rows in the history stay restricted. The limits are part of the data format.
 
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 
-use imbl::OrdMap;
 use unum_proto::model::{NodeKey, TableName, TableSchema};
 use unum_proto::schemas::collectors::{RUNS, definition_of};
 use unum_proto::stored::{Collector, CollectorDefinition, CollectorScope, CreateCollector, DropCollector};
 
-use crate::access::{Denied, Privilege, Rights, Scope, Tables};
+use crate::State;
+use crate::access::collected::scope_of;
+use crate::access::{Denied, Privilege, Rights};
+use crate::encoding::codec::Text;
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
-use crate::{Hashed, State};
+
+record_map! {
+    /// The current and the dropped collectors by name.
+    pub(crate) struct Collectors(RecordMap<b'd', String, Collector, Text>);
+}
 
 const COLLECTORS_MAX: usize = 32;
 
@@ -27,17 +33,6 @@ const TIMEOUTS_MS: RangeInclusive<u64> = 100..=30_000;
 
 /// The most nodes on which a collector can run once. Its record lists them.
 const ONCE_NODES_MAX: usize = 5_000;
-
-pub(crate) type Collectors = OrdMap<String, Arc<Hashed<Collector>>>;
-
-/// An invalid scope is the widest, so that it needs the most privileges.
-fn scope_of(stored: Option<&CollectorScope>) -> Scope {
-    match stored.map(|scope| (scope.node_type.parse(), scope.node_id.parse())) {
-        Some((Ok(node_type), Ok(id))) => Scope::Node(NodeKey { node_type, id }),
-        Some((Ok(node_type), Err(_))) => Scope::Type(node_type),
-        _ => Scope::All,
-    }
-}
 
 /// The narrowest scope that includes both.
 fn union(first: &CollectorScope, second: &CollectorScope) -> CollectorScope {
@@ -54,16 +49,6 @@ fn union(first: &CollectorScope, second: &CollectorScope) -> CollectorScope {
 /// Names the missing privilege.
 pub fn permit(rights: &Rights) -> Result<(), Denied> {
     rights.need(&Privilege::NodeAdmin, "create or drop collectors")
-}
-
-/// Whether a user may read `table` without a grant on it. `None` if the table has nothing to do with collectors.
-pub(crate) fn may_read(collectors: &Collectors, table: &str, rights: &Rights) -> Option<bool> {
-    let is_admin = || rights.has(&Privilege::NodeAdmin);
-    if table == RUNS.name && !collectors.is_empty() {
-        return Some(is_admin() && rights.configures_any());
-    }
-    let scope = scope_of(collectors.get(table)?.all_targets.as_ref());
-    Some(is_admin() && rights.has(&Privilege::Config(scope)) && rights.has(&Privilege::Select(Tables::All)))
 }
 
 /// Whether `node` must run the collector, if its agent allows that.
@@ -215,10 +200,7 @@ impl Transition<'_> {
     }
 
     fn put_collector(&mut self, name: String, collector: Collector) {
-        let collector = Hashed::collector(&name, collector);
-        let added = collector.part();
-        let before = self.state.collectors.insert(name, Arc::new(collector));
-        self.state.replaced(before.map(|before| before.part()), Some(added));
+        self.state.collectors.put(name, Some(collector));
         self.affected.collectors = true;
     }
 }

@@ -4,7 +4,13 @@ use unum_proto::model::{ColumnName, DataType, TableName};
 use unum_proto::stored::{DeclareTypes, DeclaredTypes};
 
 use crate::State;
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
+
+record_map! {
+    /// The declared columns by table.
+    pub(crate) struct TypeDeclarations(RecordMap<b'Y', TableName, DeclaredTypes>);
+}
 
 impl State {
     /// Whether `--schema` or `ALTER TABLE … MODIFY` has declared a column's type.
@@ -56,6 +62,6 @@ impl Transition<'_> {
         edit(&mut columns);
         columns.sort();
         let record = (!columns.is_empty()).then_some(DeclaredTypes { columns });
-        state.declared_types.put(&mut state.whole, table.clone(), record);
+        state.declared_types.put(table.clone(), record);
     }
 }

@@ -26,7 +26,7 @@ impl Transition<'_> {
 
     /// Deletes any table with its schema and rows. Returns whether it existed.
     pub(crate) fn remove_table(&mut self, name: &TableName) -> bool {
-        let Some(table) = self.state.tables.remove(name) else { return false };
+        let Some(table) = self.state.tables.by_name.remove(name) else { return false };
         self.put_unused(name, Unused::default());
         for node in table.snapshots.keys() {
             self.put_omitted_columns(node, name, Vec::new());
@@ -36,10 +36,10 @@ impl Transition<'_> {
         self.forget_ended_rows(name);
         self.forget_declared_types(name, None);
         self.forget_unused_table_keys(name);
-        table.snapshots.values().for_each(|snapshot| self.state.replaced(Some(snapshot.part()), None));
+        table.snapshots.values().for_each(|snapshot| self.state.tables.part.replace(Some(snapshot.part()), None));
         table.pieces.values().for_each(|pieces| self.forget_pieces(pieces));
         self.abandon_all(|_, table| table == name);
-        self.state.replaced(Some(table.schema.part()), None);
+        self.state.tables.part.replace(Some(table.schema.part()), None);
         true
     }
 }

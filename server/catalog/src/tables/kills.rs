@@ -8,17 +8,23 @@
 //! A request leaves `Pending` once, and a node acts only after its own claim was accepted. A request therefore runs at
 //! most once, however often it is delivered. The constants are part of the data format.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use unum_proto::model::{NodeKey, TableName, ValueRef};
 use unum_proto::schemas::processlist;
 use unum_proto::stored::{Kill, KillState, KillStep, KillTarget};
 
+use crate::State;
 use crate::access::{Denied, Privilege, Rights};
-use crate::apply::change::Changed;
+use crate::change::Changed;
+use crate::encoding::codec::BigEndian;
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
-use crate::{Hashed, State};
+
+record_map! {
+    /// The latest requests, by the revision that created them.
+    pub(crate) struct Kills(RecordMap<b'z', u64, Kill, BigEndian>);
+}
 
 /// A request expires unless it is claimed within this time.
 pub const CLAIM_WITHIN: Duration = Duration::from_secs(4);
@@ -75,10 +81,9 @@ impl Transition<'_> {
         let kill = Kill { target: Some(target), requested_at_us: self.at_us, ..Kill::default() };
         self.put_kill(self.state.revision, kill);
         if self.state.kills.len() > KILLS_MAX
-            && let Some((id, oldest)) = self.state.kills.get_min().cloned()
+            && let Some(oldest) = self.state.kills.keys().next().copied()
         {
-            self.state.kills.remove(&id);
-            self.state.replaced(Some(oldest.part()), None);
+            self.state.kills.put(oldest, None);
         }
     }
 
@@ -105,12 +110,12 @@ impl Transition<'_> {
     /// Erases the user and host that kill requests copied from `processlist`. Skips pending requests, which still need
     /// both fields.
     pub(crate) fn purge_kills(&mut self) {
-        for (id, kill) in self.state.kills.clone() {
+        for (id, kill) in &self.state.kills.clone() {
             let mut kill = kill.value().clone();
             if kill.state() != KillState::Pending {
                 kill.target =
                     kill.target.map(|target| KillTarget { user: String::new(), host: String::new(), ..target });
-                self.put_kill(id, kill);
+                self.put_kill(*id, kill);
             }
         }
     }
@@ -118,10 +123,7 @@ impl Transition<'_> {
     fn put_kill(&mut self, id: u64, kill: Kill) {
         let name = kill.target.as_ref().and_then(|target| target.node.split_once('/'));
         self.affected.kills.extend(name.and_then(|(node_type, node_id)| NodeKey::parse(node_type, node_id).ok()));
-        let kill = Hashed::kill(id, kill);
-        let added = kill.part();
-        let before = self.state.kills.insert(id, Arc::new(kill));
-        self.state.replaced(before.map(|before| before.part()), Some(added));
+        self.state.kills.put(id, Some(kill));
     }
 }
 
@@ -131,14 +133,13 @@ mod tests {
     use unum_proto::stored::change::Kind;
 
     use super::*;
-    use crate::{Command, Outcome, Record};
+    use crate::{Command, Outcome};
 
     const NODE: &str = "db/a";
 
     /// Applies a command through its encoding, to a state that was restored from its encoded records.
     fn apply(state: &mut State, command: &Command) -> Outcome {
-        let records = state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
-        let restored = State::restore(state.revision, records).unwrap();
+        let restored = state.restored();
         assert_eq!(restored.hash(), state.hash());
         *state = restored;
         state.apply_entry(state.revision + 1, &command.encode().unwrap()).unwrap().outcome

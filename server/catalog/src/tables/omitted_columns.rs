@@ -4,7 +4,15 @@ use unum_proto::model::{CONFIG_TABLE, NodeKey, TableName, TableSchema};
 use unum_proto::stored::OmittedColumns;
 
 use crate::State;
+use crate::encoding::record_map::record_map;
+use crate::encoding::records::ensure;
 use crate::transition::Transition;
+
+record_map! {
+    /// The columns that each node omits from a table.
+    pub(crate) struct Omissions(RecordMap<b'O', (NodeKey, TableName), OmittedColumns>);
+    invariants: check_omissions
+}
 
 impl State {
     /// The columns of a table that the node's last push with rows did not have.
@@ -31,7 +39,12 @@ impl Transition<'_> {
     pub(crate) fn put_omitted_columns(&mut self, node: &NodeKey, table: &TableName, names: Vec<String>) {
         if self.state.omitted_columns(node, table).map_or(&[][..], |known| &known.names) != names {
             let record = (!names.is_empty()).then_some(OmittedColumns { names, since_us: self.at_us });
-            self.state.omitted_columns.put(&mut self.state.whole, (node.clone(), table.clone()), record);
+            self.state.omitted_columns.put((node.clone(), table.clone()), record);
         }
     }
+}
+
+fn check_omissions(state: &State) -> Result<(), String> {
+    let has_rows = |(node, table): &(NodeKey, TableName)| state.held_of(table, node).tables > 0;
+    ensure(state.omitted_columns.keys().all(has_rows), "a node that omits columns has the table")
 }

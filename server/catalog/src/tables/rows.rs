@@ -2,19 +2,32 @@
 
 use std::sync::Arc;
 
+use unum_proto::model::REPLICA_TYPE;
 use unum_proto::model::limits::{TABLE_BYTES_MAX, TABLE_ROWS_MAX};
 use unum_proto::model::{CONFIG_TABLE, Kept, NodeKey, Part, Placement, TableName, TableSnapshot};
 use unum_proto::stored::{Appended, Refusal, RefusalCode};
 
 use super::columnar;
 use super::segments::{Piece, Pieces, Provenance, Unfinished, UploadProgress};
+use crate::access::AUDIT_TABLE;
+use crate::encoding::record_map::record_map;
+use crate::encoding::records::ensure;
 use crate::nodes::refusal::{is_mark, refusal};
-use crate::state::{PIECES_MAX, UNFINISHED_MAX};
+use crate::tables::table::{PIECES_MAX, UNFINISHED_MAX};
 use crate::transition::Transition;
 use crate::{Abandoned, Hashed, Node, Snapshot, State, StoredRows, Table};
 
+record_map! {
+    /// From level 6 on, the segments that were appended instead of uploaded in parts.
+    pub(crate) struct AppendedMarks(RecordMap<b'L', (NodeKey, TableName), Appended>);
+    invariants: check_marks
+}
+
 /// The upper limit on the retention that a publisher can request for an append-only table.
 const RETENTION_MAX: Kept = Kept { rows: TABLE_ROWS_MAX, bytes: TABLE_BYTES_MAX, age_ms: u64::MAX };
+
+/// Retention of one replica's audit entries. It has no age limit, because one wrong clock would then delete the log.
+const AUDIT_RETENTION: Kept = Kept { rows: u64::MAX, bytes: 16 * 1024 * 1024, age_ms: u64::MAX };
 
 /// Rows of a push, in the order of the table's columns.
 pub(crate) struct Placed {
@@ -33,7 +46,7 @@ impl Transition<'_> {
         if let Some(part @ Part { is_last: false, .. }) = part {
             return self.keep_part(node, name, part, rows);
         }
-        let added = if self.state.is_audit_log(node, name) { Some(crate::apply::audit::RETENTION) } else { added };
+        let added = if self.state.is_audit_log(node, name) { Some(AUDIT_RETENTION) } else { added };
         let came = Provenance { collected_at_us, received_at_us: self.at_us, revision: self.state.revision };
         let parts = match part {
             Some(Part { number: 2.., .. }) => self.take_unfinished(node, name),
@@ -77,7 +90,7 @@ impl Transition<'_> {
     pub(super) fn set_appended(&mut self, node: &NodeKey, name: &TableName, is_appended: bool) {
         let state = &mut *self.state;
         if state.apply_rules().records_intent_of_pushes() {
-            state.appended.put(&mut state.whole, (node.clone(), name.clone()), is_appended.then_some(Appended {}));
+            state.appended.put((node.clone(), name.clone()), is_appended.then_some(Appended {}));
         }
     }
 
@@ -102,7 +115,7 @@ impl Transition<'_> {
             }
             None => table.columnar.changed(node, before.is_none(), &table.snapshots, &table.pieces),
         }
-        self.state.replaced(before.as_ref().map(|before| before.part()), Some(added));
+        self.state.tables.part.replace(before.as_ref().map(|before| before.part()), Some(added));
         if name.as_str() == CONFIG_TABLE {
             let table = Arc::clone(&self.state.tables[name]);
             self.config_pushed(node, &table, before.as_ref());
@@ -110,8 +123,8 @@ impl Transition<'_> {
     }
 
     /// Copy-on-write access to an existing table. Only the first change after a state is published makes a copy.
-    pub(crate) fn table_mut(&mut self, name: &TableName) -> &mut Table {
-        Arc::make_mut(self.state.tables.get_mut(name).expect("whoever asks has looked, or has put it there"))
+    pub(super) fn table_mut(&mut self, name: &TableName) -> &mut Table {
+        Arc::make_mut(self.state.tables.by_name.get_mut(name).expect("whoever asks has looked, or has put it there"))
     }
 
     /// Stages a part of a multipart upload. It stays invisible until the last part arrives.
@@ -125,15 +138,15 @@ impl Transition<'_> {
         };
         let epoch = self.state.nodes[node].epoch;
         self.add_piece(node, name, &mut pieces, Piece { rows, came: None });
-        let begun = Hashed::begun(node, name, UploadProgress { epoch, parts: part.number, first: pieces.first() });
-        self.state.replaced(None, Some(begun.part()));
-        self.state.unfinished.insert((node.clone(), name.clone()), Arc::new(Unfinished { begun, pieces }));
+        let begun = Hashed::upload(node, name, UploadProgress { epoch, parts: part.number, first: pieces.first() });
+        self.state.tables.part.replace(None, Some(begun.part()));
+        self.state.tables.uploads.insert((node.clone(), name.clone()), Arc::new(Unfinished { begun, pieces }));
     }
 
     /// Ends an upload and returns its segments, which the caller must store or subtract from the state hash.
     fn take_unfinished(&mut self, node: &NodeKey, name: &TableName) -> Option<Pieces> {
-        let unfinished = self.state.unfinished.remove(&(node.clone(), name.clone()))?;
-        self.state.replaced(Some(unfinished.begun.part()), None);
+        let unfinished = self.state.tables.uploads.remove(&(node.clone(), name.clone()))?;
+        self.state.tables.part.replace(Some(unfinished.begun.part()), None);
         Some(Arc::unwrap_or_clone(unfinished).pieces)
     }
 
@@ -146,7 +159,7 @@ impl Transition<'_> {
 
     /// Discards all unfinished uploads that match `is_meant`.
     pub(crate) fn abandon_all(&mut self, is_meant: impl Fn(&NodeKey, &TableName) -> bool) {
-        let unfinished = self.state.unfinished.keys().filter(|(node, table)| is_meant(node, table));
+        let unfinished = self.state.tables.uploads.keys().filter(|(node, table)| is_meant(node, table));
         for (node, table) in unfinished.cloned().collect::<Vec<_>>() {
             self.abandon(&node, &table);
         }
@@ -209,12 +222,12 @@ impl Transition<'_> {
         piece: Piece,
     ) -> Arc<Hashed<Piece>> {
         let piece = Hashed::piece(node, name, number, piece);
-        self.state.replaced(None, Some(piece.part()));
+        self.state.tables.part.replace(None, Some(piece.part()));
         Arc::new(piece)
     }
 
     fn forget_piece(&mut self, piece: &Hashed<Piece>) {
-        self.state.replaced(Some(piece.part()), None);
+        self.state.tables.part.replace(Some(piece.part()), None);
     }
 
     pub(crate) fn forget_pieces(&mut self, pieces: &Pieces) {
@@ -256,6 +269,13 @@ impl Transition<'_> {
 }
 
 impl State {
+    /// Whether a node's rows of a table are audit entries, which no push can replace and no removal deletes.
+    pub(crate) fn is_audit_log(&self, node: &NodeKey, table: &TableName) -> bool {
+        table.as_str() == AUDIT_TABLE
+            && node.node_type.as_str() == REPLICA_TYPE
+            && self.apply_rules().protects_audit_log()
+    }
+
     /// The number for the node's next segment. If the node has rows that are not yet in segments, number 0 is reserved
     /// for them, because an append converts them to a segment.
     fn next_piece(&self, node: &NodeKey, name: &TableName) -> u64 {
@@ -284,7 +304,7 @@ impl State {
             ));
         }
         if part.number == 1 && !part.is_last {
-            let others = self.unfinished.keys().filter(|(owner, table)| owner == node && table != name).count();
+            let others = self.tables.uploads.keys().filter(|(owner, table)| owner == node && table != name).count();
             return (others >= UNFINISHED_MAX)
                 .then(|| refusal(name, RefusalCode::TooManyUploads, &[UNFINISHED_MAX as u64]));
         }
@@ -295,12 +315,18 @@ impl State {
     }
 }
 
+fn check_marks(state: &State) -> Result<(), String> {
+    let has_segments =
+        |(node, name): &(NodeKey, TableName)| state.tables.get(name).is_some_and(|table| table.has_segments(node));
+    ensure(state.appended.keys().all(has_segments), "only segments are marked as appended")
+}
+
 #[cfg(test)]
 mod tests {
     use unum_proto::model::{DataType, NodeDescription, Push, PushOutcome, TableSchema, ValueRef};
 
     use super::*;
-    use crate::{Command, Outcome, Record, StampedPush};
+    use crate::{Command, Outcome, StampedPush};
 
     const TABLE: &str = "t";
 
@@ -349,10 +375,8 @@ mod tests {
         }
 
         fn is_restored(&self) {
-            let records = self.state.records().map(|(key, record)| (key.bytes(), record.bytes(&key)));
-            let read: Vec<_> = records.map(|(key, bytes)| Record::read(&key, &bytes).unwrap()).collect();
-            let restored = State::restore(self.state.revision, read).unwrap();
-            assert_eq!(restored.whole, self.state.whole);
+            let restored = self.state.restored();
+            assert_eq!(restored.part(), self.state.part());
         }
     }
 
@@ -387,7 +411,7 @@ mod tests {
         assert_eq!(cluster.read(), [(8, 6)]);
         cluster.push(7, Placement::WHOLE, [9]);
         assert_eq!(cluster.read(), [(9, 7)]);
-        assert_eq!(cluster.state.all_pieces().count(), 0);
+        assert_eq!(cluster.state.encoded_records().find(|(key, _)| key.starts_with(b"r/")), None);
     }
 
     #[test]
@@ -434,7 +458,7 @@ mod tests {
         cluster.is_restored();
         let refused = &cluster.state.nodes[&key()].refused;
         assert!(refused[0].why.contains("2 parts of it came and the rest did not"), "{refused:?}");
-        assert_eq!(cluster.state.all_pieces().count(), 0);
+        assert_eq!(cluster.state.encoded_records().find(|(key, _)| key.starts_with(b"r/")), None);
     }
 
     #[test]

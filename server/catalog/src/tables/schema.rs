@@ -11,6 +11,7 @@ use unum_proto::model::limits::COLUMNS_MAX;
 use unum_proto::model::{Column, DataType, NodeKey, Placement, TableSchema, TableSnapshot, Value, ValueRef};
 use unum_proto::stored::{Refusal, RefusalCode};
 
+use super::stored::StoredRow;
 use crate::State;
 use crate::nodes::refusal::refusal;
 
@@ -186,10 +187,29 @@ impl State {
         let own = table.clone().flat_map(|table| &table.snapshots);
         let own = own.filter(move |(owner, _)| !goes || *owner != node).flat_map(|(_, snapshot)| snapshot.rows.refs());
         let pieces = table.flat_map(|table| &table.pieces);
-        let unfinished = self.unfinished.iter().filter(move |((_, table), _)| table == name);
+        let unfinished = self.tables.uploads.iter().filter(move |((_, table), _)| table == name);
         let unfinished = unfinished.map(|((owner, _), unfinished)| (owner, unfinished.pieces()));
         let pieces = pieces.chain(unfinished).filter(move |(owner, _)| !goes || *owner != node);
         let rows = own.chain(pieces.flat_map(|(_, pieces)| pieces.row_refs()));
         rows.map(move |row| row.value(position))
+    }
+}
+
+impl KnownSchema {
+    /// Checks that no row has more values than the table has columns, and that each value fits its column's type.
+    pub(super) fn check_rows<'a>(&self, rows: impl IntoIterator<Item = StoredRow<'a>>) -> Result<(), String> {
+        for row in rows {
+            let (values, columns) = (row.values().len(), self.columns.len());
+            if values > columns {
+                return Err(format!("a row of table {} has {values} values for {columns} columns", self.name));
+            }
+            if let Some((position, value)) = row.non_null().find(|(at, value)| !value.fits(self.columns[*at].data_type))
+            {
+                let (table, column, found) = (&self.name, &self.columns[position], value.data_type());
+                let (name, expected) = (&column.name, column.data_type);
+                return Err(format!("value {found:?} in {table}.{name} does not match column type {expected}"));
+            }
+        }
+        Ok(())
     }
 }

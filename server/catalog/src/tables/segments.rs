@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use imbl::Vector;
+use imbl::{OrdMap, Vector};
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{NodeKey, TableName};
 
@@ -233,30 +233,12 @@ impl State {
 
     /// All unfinished multipart uploads.
     pub fn all_unfinished(&self) -> impl Iterator<Item = (&NodeKey, &TableName, &Unfinished)> {
-        self.unfinished.iter().map(|((node, table), unfinished)| (node, table, unfinished.as_ref()))
-    }
-
-    /// One piece, visible or not.
-    pub(crate) fn piece(&self, node: &NodeKey, table: &TableName, number: u64) -> Option<&Arc<Hashed<Piece>>> {
-        let visible = self.tables.get(table).and_then(|table| table.pieces.get(node)?.get(number));
-        visible.or_else(|| self.unfinished(node, table)?.pieces.get(number))
-    }
-
-    /// All pieces, including those of unfinished uploads, in ascending order within each node's table.
-    pub(crate) fn all_pieces(&self) -> impl Iterator<Item = (&NodeKey, &TableName, u64, &Arc<Hashed<Piece>>)> {
-        let visible = self
-            .tables
-            .iter()
-            .flat_map(|(name, table)| table.pieces.iter().map(move |(node, pieces)| (node, name, pieces)));
-        let unfinished = self.unfinished.iter().map(|((node, name), unfinished)| (node, name, &unfinished.pieces));
-        let all: Vec<(_, _, &Pieces)> = visible.chain(unfinished).collect();
-        all.into_iter()
-            .flat_map(|(node, name, pieces)| pieces.numbered().map(move |(number, piece)| (node, name, number, piece)))
+        self.tables.uploads.iter().map(|((node, table), unfinished)| (node, table, unfinished.as_ref()))
     }
 
     /// A node's unfinished upload of `table`, if any.
     pub fn unfinished(&self, node: &NodeKey, table: &TableName) -> Option<&Unfinished> {
-        self.unfinished.get(&(node.clone(), table.clone())).map(Arc::as_ref)
+        self.tables.uploads.get(&(node.clone(), table.clone())).map(Arc::as_ref)
     }
 }
 
@@ -273,7 +255,7 @@ impl Unfinished {
 }
 
 /// Collects pieces during a restore, until they can be assigned to tables or unfinished uploads.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct RestoredPieces(BTreeMap<(NodeKey, TableName), BTreeMap<u64, Hashed<Piece>>>);
 
 impl RestoredPieces {
@@ -298,7 +280,7 @@ impl RestoredPieces {
     }
 
     /// Attaches the remaining pieces to their tables. Each needs a table snapshot without rows of its own.
-    pub(crate) fn put_into(self, tables: &mut BTreeMap<TableName, Table>) -> Result<(), String> {
+    pub(crate) fn put_into(self, tables: &mut OrdMap<TableName, Arc<Table>>) -> Result<(), String> {
         for (of, pieces) in self.0.into_iter().filter(|(_, pieces)| !pieces.is_empty()) {
             let pieces = in_order(&of, pieces)?;
             let (node, name) = of;
@@ -307,7 +289,7 @@ impl RestoredPieces {
                 .filter(|table| table.snapshots.get(&node).is_some_and(|snapshot| snapshot.rows.is_empty()));
             let table =
                 table.ok_or_else(|| format!("found rows of table {name} for node {node}, but no matching snapshot"))?;
-            table.pieces.insert(node, pieces);
+            Arc::make_mut(table).pieces.insert(node, pieces);
         }
         Ok(())
     }

@@ -1,12 +1,9 @@
 //! Garbage collection of tables and columns that have long been unused.
 
-use std::sync::Arc;
-
-use unum_proto::model::{CONFIG_TABLE, TableName};
+use unum_proto::model::CONFIG_TABLE;
 
 use super::alter_table::ResendScope;
 use super::unused::{SchemaObject, Unused};
-use crate::Hashed;
 use crate::transition::Transition;
 
 impl Transition<'_> {
@@ -62,23 +59,6 @@ impl Transition<'_> {
         }
         self.put_unused(&place.table, unused);
     }
-
-    /// Stores a table's unused marks. Deletes the record if there are none.
-    pub(super) fn put_unused(&mut self, table: &TableName, unused: Unused) {
-        let before = self.state.unused.get(table).cloned();
-        if before.as_ref().map_or(&Unused::default(), |before| before.value()) == &unused {
-            return;
-        }
-        let mut added = None;
-        if unused == Unused::default() {
-            self.state.unused.remove(table);
-        } else {
-            let unused = Hashed::unused(table, unused);
-            added = Some(unused.part());
-            self.state.unused.insert(table.clone(), Arc::new(unused));
-        }
-        self.state.replaced(before.map(|before| before.part()), added);
-    }
 }
 
 #[cfg(test)]
@@ -86,7 +66,7 @@ mod tests {
     use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, TableSchema, TableSnapshot, Value};
 
     use super::*;
-    use crate::{Command, Outcome, Record, StampedPush, State};
+    use crate::{Command, Outcome, StampedPush, State};
 
     const KEEP_US: i64 = 100;
 
@@ -124,9 +104,7 @@ mod tests {
         }
 
         fn is_restored(&self) {
-            let records = self.0.records().map(|(key, record)| (key.bytes(), record.bytes(&key)));
-            let read: Vec<_> = records.map(|(key, bytes)| Record::read(&key, &bytes).unwrap()).collect();
-            assert_eq!(State::restore(self.0.revision, read).unwrap().whole, self.0.whole);
+            self.0.check_invariants().unwrap();
         }
     }
 

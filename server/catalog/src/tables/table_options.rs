@@ -12,8 +12,14 @@ pub use unum_proto::stored::{TableKeys, TableOptions};
 
 use super::alter_table::ResendScope;
 use crate::access::{AUDIT_TABLE, Denied, Privilege, Rights};
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
 use crate::{State, TABLES_MAX, Table};
+
+record_map! {
+    /// The options by table.
+    pub(crate) struct Options(RecordMap<b'K', TableName, TableOptions>);
+}
 
 /// The maximum number of node types that share a reserved table.
 const NODE_TYPES_MAX: usize = 64;
@@ -183,7 +189,7 @@ impl Transition<'_> {
         edit(&mut options);
         if options != before {
             let record = (options != TableOptions::default()).then_some(options);
-            self.state.table_options.put(&mut self.state.whole, table.clone(), record);
+            self.state.table_options.put(table.clone(), record);
         }
     }
 

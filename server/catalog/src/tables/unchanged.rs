@@ -81,7 +81,7 @@ mod tests {
     use unum_proto::model::{DataType, NodeDescription, PushOutcome, TableSchema, TableSnapshot};
 
     use super::*;
-    use crate::apply::change::CatalogChange;
+    use crate::change::CatalogChange;
     use crate::tables::columnar::chunks::whole_column;
     use crate::{Command, Outcome, StampedPush};
 
@@ -108,8 +108,7 @@ mod tests {
         let command = Command::Pushes { received_at_us: 100 * at, pushes: vec![StampedPush::new(push)] };
         let command = Command::decode(&command.encode().unwrap()).unwrap();
         let Outcome::Pushes(outcomes) = state.apply(state.revision + 1, command).outcome else { panic!("no pushes") };
-        let records = state.records().map(|(key, record)| (key, record.to_owned())).collect::<Vec<_>>();
-        assert_eq!(State::restore(state.revision, records).unwrap().whole, state.whole);
+        state.check_invariants().unwrap();
         outcomes.into_iter().next().unwrap()
     }
 
@@ -157,10 +156,10 @@ mod tests {
         }
         let change = CatalogChange::DropTable { table: OLD.parse().unwrap(), if_exists: false };
         state.apply(state.revision + 1, Command::Change { at_us: 1, change_key: "k".into(), change });
-        let before = state.whole;
+        let before = state.part();
         let lean = push(2, vec![table(NEW, 1, 1)], vec![unchanged(1, 2)]);
         assert_eq!(apply(&mut state, lean), PushOutcome::RowsNeeded);
-        assert_eq!(state.whole, before, "the push must not be applied");
+        assert_eq!(state.part(), before, "the push must not be applied");
         let whole = push(2, vec![table(NEW, 1, 1), table(OLD, 7, 2)], Vec::new());
         assert!(matches!(apply(&mut state, whole), PushOutcome::Accepted { .. }), "the same sequence");
     }

@@ -8,7 +8,15 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use unum_proto::model::{ColumnName, TableName, ValueRef};
 
+use crate::encoding::codec::{Postcard, Text};
+use crate::encoding::record_map::record_map;
+use crate::transition::Transition;
 use crate::{State, Table};
+
+record_map! {
+    /// Since when tables and columns have been unused.
+    pub(crate) struct UnusedMarks(RecordMap<b'u', TableName, Unused, Text, Postcard>);
+}
 
 /// When a table or its columns became unused, by the leader's clock, in microseconds since the epoch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,5 +53,12 @@ impl State {
             None => unused.table_since_us,
             Some(column) => unused.columns_since_us.get(column).copied(),
         }
+    }
+}
+
+impl Transition<'_> {
+    /// Stores a table's unused marks. Deletes the record if there are none.
+    pub(super) fn put_unused(&mut self, table: &TableName, unused: Unused) {
+        self.state.unused.put(table.clone(), (unused != Unused::default()).then_some(unused));
     }
 }

@@ -54,7 +54,7 @@ impl State {
 
     /// The size of a node's unfinished uploads.
     pub fn unfinished_bytes(&self, node: &NodeKey) -> u64 {
-        let own = self.unfinished.iter().filter(|((owner, _), _)| owner == node);
+        let own = self.tables.uploads.iter().filter(|((owner, _), _)| owner == node);
         own.map(|(_, unfinished)| unfinished.pieces().kept_bytes()).sum()
     }
 

@@ -4,16 +4,21 @@
 //! `apply` enforces the rules that concurrent statements could otherwise break. The limits are part of the data format.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use imbl::OrdMap;
 use prost::Message;
 use unum_proto::model::TableName;
 use unum_proto::stored::{CreateView, DropViews, View};
 
 use crate::access::{Denied, Privilege, Rights};
+use crate::encoding::codec::Text;
+use crate::encoding::record_map::record_map;
 use crate::transition::Transition;
 use crate::{Hashed, State};
+
+record_map! {
+    /// The views by name.
+    pub(crate) struct Views(RecordMap<b'v', TableName, View, Text>);
+}
 
 /// The schema that contains all views.
 pub const SCHEMA: &str = "unum";
@@ -29,8 +34,6 @@ const RECORD_BYTES_MAX: usize = 64 * 1024;
 
 /// The maximum nesting depth of views.
 pub const NESTING_MAX: usize = 8;
-
-type Views = OrdMap<TableName, Arc<Hashed<View>>>;
 
 /// Checks that a user may create and drop views.
 ///
@@ -97,17 +100,14 @@ impl Transition<'_> {
                 "the view and the column names of its tables exceed {RECORD_BYTES_MAX} bytes; split it into several views"
             ));
         }
-        let view = Hashed::view(&name, view);
-        let added = view.part();
         let mut views = self.state.views.clone();
-        let before = views.insert(name.clone(), Arc::new(view));
+        views.put(name.clone(), Some(view));
         // Replacing a view also changes the depth of those that read it.
         let mut known = BTreeMap::new();
         for name in std::iter::once(&name).chain(views.keys()) {
             depth(&views, name.as_str(), &mut known)?;
         }
         self.state.views = views;
-        self.state.replaced(before.map(|before| before.part()), Some(added));
         Ok(())
     }
 
@@ -117,8 +117,7 @@ impl Transition<'_> {
             return Err(format!("unknown view {name}; see SHOW FULL TABLES"));
         }
         for name in drop.names.iter().flat_map(|name| TableName::of_record(name)) {
-            let dropped = self.state.views.remove(&name);
-            self.state.replaced(dropped.map(|view| view.part()), None);
+            self.state.views.put(name, None);
         }
         Ok(())
     }
@@ -131,7 +130,7 @@ mod tests {
     use unum_proto::stored::change::Kind;
 
     use super::*;
-    use crate::{Command, Outcome, Record};
+    use crate::{Command, Outcome};
 
     fn level_2() -> State {
         let mut state = State::default();
@@ -181,8 +180,7 @@ mod tests {
             .unwrap_err();
         apply(&mut state, Kind::DropViews(DropViews { names: vec!["v3".into(), "x".into()], if_exists: true }))
             .unwrap();
-        let records = state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
-        let restored = State::restore(state.revision, records).unwrap();
+        let restored = state.restored();
         assert_eq!((restored.hash(), restored.views().count()), (state.hash(), NESTING_MAX - 1));
     }
 
@@ -191,9 +189,7 @@ mod tests {
         let mut state = level_2();
         for number in 0..VIEWS_MAX {
             let name = format!("v{number}").parse().unwrap();
-            let view = Arc::new(Hashed::view(&name, View::default()));
-            state.replaced(None, Some(view.part()));
-            state.views.insert(name, view);
+            state.views.put(name, Some(View::default()));
         }
         assert!(apply(&mut state, create("more", "t")).unwrap_err().contains("limit of 1000 views"));
         apply(&mut state, create("v0", "t")).unwrap();

@@ -87,7 +87,7 @@ impl Transition<'_> {
             true => before.with_type(position, data_type),
             false => before.less_widened(position, data_type),
         });
-        self.state.replaced(Some(before.part()), Some(schema.part()));
+        self.state.tables.part.replace(Some(before.part()), Some(schema.part()));
         let table = self.table_mut(name);
         table.schema = Arc::new(schema);
         table.columnar.redrawn();
@@ -102,7 +102,7 @@ mod tests {
     use unum_proto::model::{Kept, NodeDescription, Part, Placement, Push, TableSchema, TableSnapshot};
 
     use super::*;
-    use crate::apply::change::CatalogChange;
+    use crate::change::CatalogChange;
     use crate::{Command, SchemaObject, StampedPush};
 
     /// A catalog with one table `t` that has one column `ms`.

@@ -10,6 +10,7 @@ mod workload;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use unum_catalog::Table;
 use unum_catalog::history::block_of;
 use unum_catalog::tables::columnar::chunks::chunks;
 use unum_catalog::tables::columnar::cluster_schema;
@@ -81,7 +82,7 @@ impl Fixture {
 
     fn restore(&self, id: u64, tables: &[TableName]) -> Result<State> {
         let records = self.store.records(self.sample(id), tables, &None, usize::MAX, &mut Default::default())?;
-        Ok(State::restore(self.states[&id].revision, records).unwrap())
+        Ok(State::of_sample(self.states[&id].revision, records).unwrap())
     }
 
     fn restore_all(&self, id: u64) -> Result<State> {
@@ -118,12 +119,11 @@ impl Fixture {
     fn check_scan(&self, request: &ScanRequest, result: &[NodeHistory]) {
         let is_selected = |node: &_| request.nodes.as_ref().is_none_or(|accepts| accepts(node));
         for SampleRef { id, .. } in &request.samples {
-            let mut state = self.states[id].clone();
+            let state = &self.states[id];
             let table = state.tables[&request.table].of_nodes(is_selected);
             let present = result.iter().filter(|node| node.readings.iter().any(|reading| reading.sample == *id));
             assert!(present.map(|node| &node.node).eq(table.snapshots.keys()), "{} at sample {id}", request.table);
-            state.tables.insert(request.table.clone(), table.into());
-            let expected = shown_columns(&state, &request.table, &request.columns);
+            let expected = shown_columns(state, &table, &request.columns);
             assert_eq!(expand(result, *id), expected, "{} at sample {id}", request.table);
         }
     }
@@ -143,12 +143,11 @@ fn nodes(state: &State) -> Vec<Node> {
 /// The sorted rows of `cluster_T`, as text.
 fn shown(state: &State, table: &TableName) -> Vec<String> {
     let columns: Vec<_> = state.tables[table].schema.columns.iter().map(|column| column.name.to_string()).collect();
-    shown_columns(state, table, &columns)
+    shown_columns(state, &state.tables[table], &columns)
 }
 
 /// Like `shown`, but only for the columns in `names` and the provenance. An unknown column is NULL.
-fn shown_columns(state: &State, table: &TableName, names: &[String]) -> Vec<String> {
-    let table = &state.tables[table];
+fn shown_columns(state: &State, table: &Table, names: &[String]) -> Vec<String> {
     let schema = cluster_schema(table);
     let column = |name: &str| {
         let position = schema.index_of(name).ok()?;

@@ -158,7 +158,7 @@ fn reads_respect_their_memory_limit_and_node_filter() {
 
     let small: NodeFilter = Some(Arc::new(|node: &NodeKey| node.id.as_str() == "small"));
     let records = store.records(fixture.sample(1), &tables, &small, 5000, &mut Default::default()).unwrap();
-    let state = unum_catalog::State::restore(1, records).unwrap();
+    let state = unum_catalog::State::of_sample(1, records).unwrap();
     assert!(state.nodes.keys().eq([&node("small")]));
     assert_eq!(state.tables[&tables[0]].rows(), 1);
 }

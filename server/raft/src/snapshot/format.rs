@@ -325,11 +325,7 @@ mod tests {
     fn snapshot_round_trips() {
         let (state, read) = (state(), read(&written(&state())).unwrap());
         assert_eq!((read.revision, read.hash()), (state.revision, state.hash()));
-        assert!(
-            read.records()
-                .map(|(key, record)| (key, record.to_owned()))
-                .eq(state.records().map(|(key, record)| (key, record.to_owned())))
-        );
+        assert!(read.encoded_records().eq(state.encoded_records()));
     }
 
     #[test]
@@ -341,8 +337,8 @@ mod tests {
         // A well-formed stream that lacks the last record.
         let plain = zstd::stream::decode_all(&whole[1..]).unwrap();
         let state = state();
-        let (key, record) = state.records().last().unwrap();
-        let last = key.bytes().len() + record.bytes(&key).len() + 2;
+        let (key, record) = state.encoded_records().last().unwrap();
+        let last = key.len() + record.len() + 2;
         let short = zstd::stream::encode_all(&plain[..plain.len() - last], ZSTD_LEVEL).unwrap();
         let error = read(&[&[version_of(FeatureLevel::V1)][..], &short].concat()).unwrap_err().to_string();
         assert!(error.contains("has the hash"), "{error}");

@@ -144,7 +144,7 @@ impl Watch {
 
     /// Takes note of new pushes; returns the nodes whose status is to change.
     fn poll(&mut self, state: &State, now: Instant) -> Vec<LivenessChange> {
-        let before = std::mem::replace(&mut self.nodes, state.nodes.clone());
+        let before = std::mem::replace(&mut self.nodes, OrdMap::clone(&state.nodes));
         let pace_before = std::mem::replace(&mut self.pace, state.pace());
         if self.pace > pace_before {
             self.seen.values_mut().for_each(|seen| seen.pace = seen.pace.max(self.pace));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use unum_catalog::settings::rollout::reason_of;
 use unum_catalog::settings::{Phase, Setting, Target, TargetState};
 use unum_catalog::tables::pushed_rows::rows;
@@ -35,18 +36,15 @@ pub(super) fn is_awaited(state: &State, change: ChangeId, pending: &mut Option<S
     }
     let change = rollback_of(state, change).unwrap_or(change);
     let Some(targets) = state.config.targets.get(&change) else { return false };
+    has_pending(targets, pending)
+}
+
+fn has_pending(targets: &OrdMap<Setting, Arc<Target>>, pending: &mut Option<Setting>) -> bool {
     let rest = pending.take().into_iter().flat_map(|setting| targets.range(setting..));
     // Finish with all targets, because an earlier one can become pending again.
     let found = rest.chain(targets.iter()).find(|(_, target)| target.state == TargetState::Pending);
     *pending = found.map(|(setting, _)| setting.clone());
     pending.is_some()
-}
-
-/// A state for reading the statement's result. It lacks the targets of other changes, which the query would scan.
-pub(super) fn state_for_result(state: &State, change: ChangeId) -> Arc<State> {
-    let mut narrowed = state.clone();
-    narrowed.config.targets = state.config.targets.get(&change).map(|own| (change, own.clone())).into_iter().collect();
-    Arc::new(narrowed)
 }
 
 fn failure(state: &State, change: ChangeId) -> Option<String> {
@@ -231,11 +229,11 @@ mod tests {
 
     #[test]
     fn wait_resumes_at_the_pending_target_and_ends_only_when_none_is_left() {
-        let (change, mut position) = (ChangeId::from(1), None);
+        let mut position = None;
         for (pending, expected) in
             [("abc", Some("a")), ("bc", Some("b")), ("ac", Some("c")), ("a", Some("a")), ("", None)]
         {
-            let mut state = State::default();
+            let mut targets = OrdMap::new();
             for id in ["a", "b", "c"] {
                 let applied = TargetState::Decided(ConfigOutcome::Applied);
                 let target = Target {
@@ -248,9 +246,9 @@ mod tests {
                     before: None,
                     secret: false,
                 };
-                state.config.targets.entry(change).or_default().insert(setting(id), Arc::new(target));
+                targets.insert(setting(id), Arc::new(target));
             }
-            assert_eq!(is_awaited(&state, change, &mut position), expected.is_some(), "{pending}");
+            assert_eq!(has_pending(&targets, &mut position), expected.is_some(), "{pending}");
             assert_eq!(position, expected.map(setting), "{pending}");
         }
     }

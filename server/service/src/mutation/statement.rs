@@ -227,7 +227,7 @@ impl<T: StatementTask> Mutation<'_, T> {
             warnings.extend(idle.map(Diagnostic::other));
         }
         let read = Read::from(outcome_read(made.change, configure.options.dry_run)?);
-        let state = config_outcome::state_for_result(&made.state, made.change);
+        let state = Arc::new(made.state.with_targets_of(made.change));
         Ok(Reply { revision: made.revision, warnings, rows: Some((state, read)) })
     }
 }

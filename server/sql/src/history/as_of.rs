@@ -10,7 +10,7 @@ use std::sync::Arc;
 use datafusion::execution::memory_pool::MemoryReservation;
 use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::history::Sample;
-use unum_catalog::{Provenance, Record, RecordKey, Snapshot, State};
+use unum_catalog::{Provenance, SampleRecord, Snapshot, State};
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use unum_dialect::warnings;
 use unum_history::{Reservation, ScanRequest, Store};
@@ -123,9 +123,7 @@ fn load(
         store.records(sample.into(), &loaded, &None, view.limits.memory_bytes, &mut memory).map_err(history_error)?;
     for table in &needed.streamed {
         let version = view.state.history().schema_at(table, sample.id);
-        records.extend(
-            version.map(|version| (RecordKey::Schema(table.clone()), Record::Schema(version.schema.value().clone()))),
-        );
+        records.extend(version.map(|version| SampleRecord::Schema(version.schema.value().clone())));
         let mut request = ScanRequest::new(table.clone(), vec![sample.into()]);
         request.with_rows = false;
         request.budget = Some(Arc::clone(account) as _);
@@ -134,11 +132,11 @@ fn load(
             for reading in &item.readings {
                 let Provenance { collected_at_us, received_at_us, revision } = reading.came;
                 let snapshot = Snapshot { rows: Default::default(), collected_at_us, received_at_us, revision };
-                records.push((RecordKey::Snapshot(item.node.clone(), table.clone()), Record::Snapshot(snapshot)));
+                records.push(SampleRecord::Snapshot(item.node.clone(), table.clone(), snapshot));
             }
         }
     }
-    State::restore(sample.revision, records)
+    State::of_sample(sample.revision, records)
         .map(|state| (state, memory))
         .map_err(|why| Error::Internal(format!("sample {} is inconsistent: {why}", sample.id)))
 }

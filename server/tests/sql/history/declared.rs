@@ -135,7 +135,7 @@ async fn only_counter_functions_see_ended_processes() {
         let name = "http".parse().unwrap();
         let sample = replica.fixture.state.history().sample(2).unwrap().into();
         let records = replica.store.records(sample, &[name], &None, usize::MAX, &mut Default::default()).unwrap();
-        let past = unum_catalog::State::restore(1, records).unwrap();
+        let past = unum_catalog::State::of_sample(1, records).unwrap();
         let table = past.tables.values().next().unwrap();
         assert_eq!((table.schema.columns.len(), table.snapshots.len(), table.rows()), (3, 1, 1), "{is_sealed}");
         (0..60).for_each(|_| replica.sample());

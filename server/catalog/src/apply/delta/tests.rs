@@ -10,7 +10,7 @@ use unum_proto::model::{
 };
 
 use super::*;
-use crate::apply::change::CatalogChange;
+use crate::change::CatalogChange;
 use crate::tables::columnar::chunks::{chunks, whole_column};
 use crate::tables::columnar::cluster_schema;
 use crate::{Command, Outcome, Proposal};
@@ -53,8 +53,7 @@ fn delta(id: &str, sequence: u64, base: (&[Row], u64), rows: &[Row]) -> (Stamped
 fn apply(state: &mut State, push: (StampedPush, Deltas)) -> PushOutcome {
     let entry = Proposal::delta_pushes(state.revision as i64, vec![push]).command().encode().unwrap();
     let outcome = state.apply_entry(state.revision + 1, &entry).unwrap().outcome;
-    let records = state.records().map(|(key, record)| crate::Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
-    assert_eq!(State::restore(state.revision, records).unwrap().whole, state.whole);
+    state.check_invariants().unwrap();
     let Outcome::Pushes(mut outcomes) = outcome else { panic!("{outcome:?}") };
     outcomes.remove(0)
 }
@@ -147,9 +146,9 @@ fn missing_delta_base_rejects_the_whole_push() {
         }
         let other = TableSchema::of("other", &[("n", DataType::Int64, "")]).unwrap();
         let push = stamped("x", 3, vec![TableSnapshot::new(other.into(), Vec::new(), 1)]);
-        let before = state.whole;
+        let before = state.part();
         let outcome = apply(&mut state, push.with_deltas(changes(3, (&base, 2), &[row("a", 2)]), u64::MAX));
-        assert_eq!((outcome, state.whole), (PushOutcome::RowsNeeded, before));
+        assert_eq!((outcome, state.part()), (PushOutcome::RowsNeeded, before));
     }
 }
 
@@ -195,7 +194,10 @@ fn delta_applies_to_a_table_from_a_multipart_upload() {
         apply(&mut state, (stamped("x", number.into(), vec![part]), Deltas::default()));
     }
     assert!(is_applied(&apply(&mut state, delta("x", 3, (&base, 3), &rows))));
-    assert_eq!((stored(&state, "x"), state.all_pieces().count()), (rows.to_vec(), 0));
+    assert_eq!(
+        (stored(&state, "x"), state.encoded_records().filter(|(key, _)| key.starts_with(b"r/")).count()),
+        (rows.to_vec(), 0)
+    );
 }
 
 #[test]

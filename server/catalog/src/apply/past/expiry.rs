@@ -67,7 +67,7 @@ impl State {
     fn expired_tombstones(&self, retention: Retention, now_us: i64) -> Vec<NodeEpoch> {
         let mut expired = Vec::new();
         let mut kept_bytes = 0;
-        for (position, (removed_at_us, key)) in self.tombstones.iter().rev().enumerate() {
+        for (position, (removed_at_us, key)) in self.nodes.tombstones().iter().rev().enumerate() {
             let node = &self.nodes[key];
             let value_bytes = self.own_value_bytes(key);
             let is_expired = (position >= TOMBSTONES_MAX && value_bytes == 0)

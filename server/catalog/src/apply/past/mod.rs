@@ -10,15 +10,9 @@ use unum_proto::model::NodeKey;
 use unum_proto::stored::{NodeEpoch, Prune};
 
 pub use self::expiry::Retention;
+use crate::encoding::records::Records;
 use crate::transition::Transition;
 use crate::{NodeStatus, State};
-
-/// The sizes of the kinds of records that are counted as they change.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Sizes {
-    pub(crate) changes: u64,
-    pub(crate) tombstones: u64,
-}
 
 /// Names a node in a command.
 pub fn node_epoch(node: &NodeKey, epoch: u64) -> NodeEpoch {
@@ -32,12 +26,12 @@ pub(crate) fn parse(node: &NodeEpoch) -> Option<(NodeKey, u64)> {
 impl State {
     /// The size of the configuration changes, with their targets and rollouts.
     pub fn change_bytes(&self) -> u64 {
-        self.sizes.changes
+        self.config.change_bytes() + self.target_details.part().bytes + self.rollouts.part().bytes
     }
 
     /// The size of the records of removed nodes.
     pub fn tombstone_bytes(&self) -> u64 {
-        self.sizes.tombstones + self.fences.bytes
+        self.nodes.tombstone_bytes() + self.fences.part().bytes
     }
 
     /// The size of the leases that have no node. This scans all leases.
@@ -48,7 +42,7 @@ impl State {
     /// The size that counts toward the catalog's quota.
     pub fn charged_bytes(&self) -> u64 {
         match self.apply_rules().prunes_past() {
-            true => self.bytes() - self.change_bytes() - self.tombstone_bytes() - self.ended.bytes(),
+            true => self.bytes() - self.change_bytes() - self.tombstone_bytes() - self.ended.part().bytes,
             false => self.bytes(),
         }
     }
@@ -78,7 +72,7 @@ impl Transition<'_> {
         self.replace_by_fences(tombstones.iter().filter_map(parse).collect());
         for node_type in declarations.iter().filter_map(|name| name.parse().ok()) {
             if self.state.is_unused_type(&node_type) {
-                self.state.declarations.put(&mut self.state.whole, node_type, None);
+                self.forget_declarations(node_type);
             }
         }
     }
@@ -92,7 +86,7 @@ impl Transition<'_> {
             self.forget(node);
         }
         if !tombstones.is_empty() {
-            self.state.fences.add(&mut self.state.whole, self.state.revision, &tombstones);
+            self.add_fences(&tombstones);
         }
     }
 }

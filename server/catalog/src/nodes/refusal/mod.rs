@@ -3,17 +3,28 @@
 //! At feature level 1, `apply` adds the reason's text to the node's record. From level 2 on it stores a code in a
 //! separate record. Reasons that arrive inside a command are opaque text at every level.
 
-mod marks;
 pub(crate) mod wording;
 
-use std::sync::Arc;
-
 use unum_common::fault_injection::{Bug, planted};
-use unum_proto::model::{NodeKey, Push, TableName, TableRefusal};
+use unum_proto::model::{NodeKey, TableName, TableRefusal};
 use unum_proto::stored::{Refusal, RefusalCode, Refusals};
+use unum_proto::stored_text;
 
-pub(crate) use self::marks::is_mark;
-use crate::{Hashed, Node, StampedPush, State, replay};
+use crate::encoding::codec::Text;
+use crate::encoding::record_map::record_map;
+use crate::encoding::records::ensure;
+use crate::{Node, State, replay};
+
+record_map! {
+    /// The tables that `apply` left out of each node's last push.
+    pub(crate) struct NodeRefusals(RecordMap<b'q', NodeKey, Refusals, Text>);
+    invariants: check_refusals
+}
+
+/// Whether `apply` added this entry for an outdated table; see `tables::marks`.
+pub(crate) fn is_mark(refusal: &TableRefusal) -> bool {
+    stored_text::is_not_updated(&refusal.why)
+}
 
 /// A refusal of `table`, with the arguments that the storage `.proto` lists for the code.
 pub(crate) fn refusal(table: &TableName, code: RefusalCode, arguments: &[u64]) -> Refusal {
@@ -45,43 +56,26 @@ impl State {
             node.refused.extend(refusals.iter().map(|refusal| wording::fill(template, key, refusal)));
             return;
         }
-        self.remove_refusals(key);
-        if !refusals.is_empty() {
-            let record = Hashed::refusals(key, Refusals { refusals });
-            self.replaced(None, Some(record.part()));
-            self.refusals.insert(key.clone(), Arc::new(record));
-        }
+        self.refusals.put(key.clone(), (!refusals.is_empty()).then_some(Refusals { refusals }));
     }
 
-    pub(crate) fn remove_refusals(&mut self, node: &NodeKey) {
-        let removed = self.refusals.remove(node);
-        self.replaced(removed.map(|record| record.part()), None);
+    pub(super) fn remove_refusals(&mut self, node: &NodeKey) {
+        self.refusals.put(node.clone(), None);
     }
+}
 
-    /// Computes a push's content hash. It ignores the wording of refusals, so that a leader of a later version
-    /// recognizes a retry.
-    pub fn stamp(&self, push: Push) -> StampedPush {
-        let stamped = StampedPush::new(push);
-        let push = &stamped.push;
-        if push.refused.is_empty() || replay::refusals::hashes_wording(self, &stamped) {
-            return stamped;
-        }
-        let mut push = stamped.push;
-        let unworded = push.refused.iter().map(|refusal| TableRefusal::new(&refusal.table, "")).collect();
-        let refused = std::mem::replace(&mut push.refused, unworded);
-        let mut stamped = StampedPush::new(push);
-        stamped.push.refused = refused;
-        stamped
-    }
+fn check_refusals(state: &State) -> Result<(), String> {
+    ensure(state.refusals.keys().all(|node| state.nodes.contains_key(node)), "a refusal has a node")
 }
 
 #[cfg(test)]
 mod tests {
     use unum_proto::model::FeatureLevel;
+    use unum_proto::model::Push;
     use unum_proto::model::{DataType, NodeDescription, Part, PushOutcome, TableSchema, TableSnapshot};
 
     use super::*;
-    use crate::{Command, LivenessChange, NodeStatus, Outcome, Record, RecordKey};
+    use crate::{Command, LivenessChange, NodeStatus, Outcome};
 
     fn key() -> NodeKey {
         NodeKey::parse("db", "a").unwrap()
@@ -105,14 +99,13 @@ mod tests {
 
     fn apply(state: &mut State, command: Command) -> Outcome {
         let outcome = state.apply(state.revision + 1, command).outcome;
-        let records = state.records().map(|(key, record)| Record::read(&key.bytes(), &record.bytes(&key)).unwrap());
-        assert_eq!(State::restore(state.revision, records).unwrap().hash(), state.hash());
+        state.check_invariants().unwrap();
         outcome
     }
 
     #[test]
     fn feature_level_2_stores_refusals_as_codes_and_recognizes_a_reworded_retry() {
-        let (mut state, record) = (State::default(), RecordKey::Refusals(key()));
+        let (mut state, record) = (State::default(), format!("q/{}", key()).into_bytes());
         push(&mut state, 1, 3, "old wording");
         let refused = state.nodes[&key()].refused.clone();
         assert!(refused.len() == 2 && state.record(&record).is_none());
@@ -123,7 +116,7 @@ mod tests {
         assert!(!is_duplicate && refused[1].why.starts_with("received part 3 of table t"), "{refused:?}");
         assert_eq!(push(&mut state, 2, 3, "new wording"), (true, refused));
         assert_eq!(state.nodes[&key()].refused.len(), 1);
-        assert_eq!(state.record(&record).unwrap().bytes(&record), [3, 0x0a, 9, 0x0a, 1, b't', 0x10, 6, 0x1a, 2, 3, 1]);
+        assert_eq!(state.record(&record).unwrap(), [3, 0x0a, 9, 0x0a, 1, b't', 0x10, 6, 0x1a, 2, 3, 1]);
 
         push(&mut state, 3, 1, "");
         assert!(state.record(&record).is_none());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::stored::{ReportDetails, RolloutState};
 
-use crate::apply::change::Nodes;
+use crate::change::Nodes;
 use crate::settings::CHANGES_MAX;
 use crate::settings::change::{ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, refused, too_many_changes};
 use crate::settings::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Kind, Setting, Target, TargetState};

@@ -28,7 +28,7 @@ impl Transition<'_> {
     /// Call this after raising the level.
     pub(crate) fn convert_config_to_level_5(&mut self) {
         let old = self.state.clone();
-        self.state.config.open.extend(old.open_targets.iter().cloned());
+        self.name_newest_open_changes();
         for id in old.config.changes.keys() {
             self.convert_type_values(&old, *id);
         }
@@ -47,7 +47,7 @@ impl Transition<'_> {
             self.declare_settings(node);
         }
         // A service without nodes has only the keys of its values.
-        for value in old.held_type_values.values() {
+        for value in old.target_details.held_type_values().values() {
             if !self.state.declarations.contains_key(&value.holder.node.node_type) {
                 self.declare_settings(&value.holder.node);
             }
@@ -70,7 +70,9 @@ impl Transition<'_> {
         }
         let applied = old.all_targets(id).filter(|(_, target)| target.is_applied());
         let accepted: BTreeSet<_> = applied.map(|(setting, _)| (&setting.node.node_type, &setting.key)).collect();
-        for ((node_type, key, _), held) in old.held_type_values.iter().filter(|((.., change), _)| *change == id) {
+        for ((node_type, key, _), held) in
+            old.target_details.held_type_values().iter().filter(|((.., change), _)| *change == id)
+        {
             let value = TypeValue {
                 value: held.value.plain().map(str::to_owned),
                 is_enforced: old.is_enforced(id, &held.holder),

@@ -10,4 +10,4 @@ mod conversion;
 mod in_memory;
 mod type_values;
 
-pub(crate) use self::type_values::HeldTypeValues;
+pub(crate) use self::type_values::{HeldTypeValues, index_type_value};

@@ -11,7 +11,7 @@ use unum_proto::model::{ChangeId, ConfigValue, NodeName};
 use unum_proto::stored::TargetDetails;
 
 use crate::State;
-use crate::apply::change::Nodes;
+use crate::change::Nodes;
 use crate::settings::records::{Kind, Setting};
 use crate::transition::Transition;
 
@@ -29,17 +29,22 @@ pub(crate) struct TypeValue {
     pub(super) value: ConfigValue,
 }
 
-impl State {
-    /// Updates the index of type values for a target's new details.
-    pub(crate) fn index_type_value(&mut self, change: ChangeId, setting: &Setting, details: &TargetDetails) {
-        let name = (setting.node.node_type.clone(), setting.key.clone(), change);
-        if let Some(value) = &details.type_value {
-            self.held_type_values.insert(name, TypeValue { holder: setting.clone(), value: value.as_str().into() });
-        } else if self.held_type_values.get(&name).is_some_and(|known| known.holder == *setting) {
-            self.held_type_values.remove(&name);
-        }
+/// Updates the index of type values for a target's new details.
+pub(crate) fn index_type_value(
+    values: &mut HeldTypeValues,
+    change: ChangeId,
+    setting: &Setting,
+    details: &TargetDetails,
+) {
+    let name = (setting.node.node_type.clone(), setting.key.clone(), change);
+    if let Some(value) = &details.type_value {
+        values.insert(name, TypeValue { holder: setting.clone(), value: value.as_str().into() });
+    } else if values.get(&name).is_some_and(|known| known.holder == *setting) {
+        values.remove(&name);
     }
+}
 
+impl State {
     /// The values of a key for a node type, newest first.
     pub(crate) fn type_values_of(
         &self,
@@ -47,12 +52,17 @@ impl State {
         key: &str,
     ) -> impl Iterator<Item = (ChangeId, &TypeValue)> {
         let bound = |change: u64| (node_type.clone(), key.to_owned(), ChangeId::from(change));
-        self.held_type_values.range(bound(0)..=bound(u64::MAX)).rev().map(|((_, _, change), value)| (*change, value))
+        self.target_details
+            .held_type_values()
+            .range(bound(0)..=bound(u64::MAX))
+            .rev()
+            .map(|((_, _, change), value)| (*change, value))
     }
 
     /// The changes that made the newest `count` released values of each type and key.
     fn newest_type_changes(&self, count: usize) -> BTreeSet<ChangeId> {
-        let settings: BTreeSet<_> = self.held_type_values.keys().map(|(node_type, key, _)| (node_type, key)).collect();
+        let settings: BTreeSet<_> =
+            self.target_details.held_type_values().keys().map(|(node_type, key, _)| (node_type, key)).collect();
         let mut changes = BTreeSet::new();
         for (node_type, key) in settings {
             let ids = self.type_values_of(node_type, key).map(|(id, _)| id);
@@ -73,7 +83,7 @@ impl State {
 
     /// The change and holder of each type value that satisfies `is_one`.
     pub(crate) fn type_values_where(&self, is_one: &dyn Fn(ChangeId, &Setting) -> bool) -> Vec<(ChangeId, Setting)> {
-        let all = self.held_type_values.iter().map(|((_, _, change), value)| (*change, &value.holder));
+        let all = self.target_details.held_type_values().iter().map(|((_, _, change), value)| (*change, &value.holder));
         all.filter(|(change, holder)| is_one(*change, holder))
             .map(|(change, holder)| (change, holder.clone()))
             .collect()
@@ -95,7 +105,7 @@ impl State {
 impl Transition<'_> {
     /// Notifies the types that have a value of a change. Its phase and stage decide which of their nodes inherit it.
     pub(crate) fn notify_inheritors_at_level_4(&mut self, id: ChangeId) {
-        let own = self.state.held_type_values.keys().filter(|(_, _, change)| *change == id);
+        let own = self.state.target_details.held_type_values().keys().filter(|(_, _, change)| *change == id);
         self.affected.types.extend(own.map(|(node_type, _, _)| node_type.clone()));
     }
 
@@ -135,7 +145,7 @@ impl Transition<'_> {
     /// Removes the type value of a change once all its nodes have rejected it.
     pub(crate) fn remove_type_value_if_rejected(&mut self, id: ChangeId, rejected: &Setting) {
         let Setting { node, key } = rejected;
-        let of_type = self.state.held_type_values.get(&(node.node_type.clone(), key.clone(), id));
+        let of_type = self.state.target_details.held_type_values().get(&(node.node_type.clone(), key.clone(), id));
         if let Some(TypeValue { holder, .. }) = of_type.filter(|_| self.state.is_rejected_by_all(id, rejected)) {
             self.remove_type_values(vec![(id, holder.clone())]);
         }

@@ -7,9 +7,8 @@ use unum_proto::model::{ColumnName, DataType, NodeKey, PackedRows, TableName};
 use unum_proto::stored::{EndedRows, Producer};
 
 use crate::State;
-use crate::encoding::record_kind::ENDED_ROWS;
-use crate::encoding::record_map::RecordMap;
-use crate::encoding::state_hash::Part;
+use crate::encoding::record_map::{RecordMap, encode_as};
+use crate::encoding::records::{Records, ensure};
 use crate::transition::Transition;
 
 /// The size of one sample's records beyond which a record has no rows, and only says that counts are missing.
@@ -23,24 +22,25 @@ type Key = (u64, TableName, NodeKey, u64);
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ended {
-    pub(crate) records: RecordMap<ENDED_ROWS, Key, EndedRows>,
+    records: RecordMap<b'E', Key, EndedRows>,
     /// The size of each sample's records.
     sizes: OrdMap<u64, u64>,
 }
 
 impl Ended {
-    pub(crate) fn put(&mut self, whole: &mut Part, key: Key, record: Option<EndedRows>) {
+    fn put(&mut self, key: Key, record: Option<EndedRows>) {
         let sample = key.0;
-        let others = whole.bytes - self.bytes_of(sample);
-        self.records.put(whole, key, record);
-        match whole.bytes - others {
+        let others = self.part().bytes - self.bytes_of(sample);
+        self.records.put(key, record);
+        match self.part().bytes - others {
             0 => self.sizes.remove(&sample),
             bytes => self.sizes.insert(sample, bytes),
         };
     }
 
-    pub(crate) fn bytes(&self) -> u64 {
-        self.sizes.values().sum()
+    #[cfg(test)]
+    pub(crate) fn records(&self) -> impl ExactSizeIterator<Item = &EndedRows> {
+        self.records.values().map(|record| record.value())
     }
 
     fn bytes_of(&self, sample: u64) -> u64 {
@@ -57,6 +57,20 @@ impl Ended {
         let records = self.records.range((sample, table.clone(), lowest, 0)..);
         let records = records.take_while(move |(key, _)| key.0 == sample && key.1 == *table);
         records.map(|((_, _, node, _), record)| (node, record.value()))
+    }
+}
+
+impl Records for Ended {
+    encode_as!(records);
+
+    fn restore(&mut self, _: u8, name: &[u8], value: &[u8]) -> Result<(), String> {
+        let (key, record) = self.records.decode_new(name, value)?;
+        self.put(key, Some(record));
+        Ok(())
+    }
+
+    fn check_invariants(&self, _: &State, rebuilt: &State) -> Result<(), String> {
+        ensure(self.sizes == rebuilt.ended.sizes, "the sizes of ended rows match their records")
     }
 }
 
@@ -108,13 +122,13 @@ impl Transition<'_> {
             let rows = PackedRows::from_iter(table.node_rows(node));
             record.rows = postcard::to_stdvec(&rows).expect("model types always encode");
         }
-        state.ended.put(&mut state.whole, key, Some(record));
+        state.ended.put(key, Some(record));
     }
 
     /// Undoes [`Self::keep_ended_rows`].
     pub(super) fn discard_ended_rows(&mut self, node: &NodeKey, table: &TableName, producer: &Producer) {
         let key = (self.state.next_sample(), table.clone(), node.clone(), producer.since_revision);
-        self.state.ended.put(&mut self.state.whole, key, None);
+        self.state.ended.put(key, None);
     }
 
     /// Deletes the rows that belong to the samples before `sample`.
@@ -128,7 +142,7 @@ impl Transition<'_> {
 
     fn forget_ended(&mut self, is_meant: impl Fn(&Key) -> bool) {
         for key in Vec::from_iter(self.state.ended.records.keys().filter(|key| is_meant(key)).cloned()) {
-            self.state.ended.put(&mut self.state.whole, key, None);
+            self.state.ended.put(key, None);
         }
     }
 }

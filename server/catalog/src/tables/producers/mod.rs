@@ -17,7 +17,15 @@ pub(crate) use self::ended::Ended;
 pub use self::sampled::{MARK_COLUMN, Mark, mark_position, without_mark};
 use super::pushed_rows;
 use crate::State;
+use crate::encoding::record_map::record_map;
+use crate::encoding::records::ensure;
 use crate::transition::Transition;
+
+record_map! {
+    /// The process behind each node's rows of a declared table.
+    pub(crate) struct Producers(RecordMap<b'P', (NodeKey, TableName), Producer>);
+    invariants: check_producers
+}
 
 /// A table that a push updates or confirms.
 pub(crate) struct Produced {
@@ -54,7 +62,7 @@ impl State {
     /// A node's valid declarations. The replica that receives an invalid one warns its publisher.
     fn declarations_of(&self, node: &NodeKey) -> Vec<TableDeclaration> {
         let Some(table) = pushed_rows::table(self, DECLARATIONS_TABLE) else { return Vec::new() };
-        let rows = table.node_rows(node).take(crate::state::TABLES_PER_NODE_MAX);
+        let rows = table.node_rows(node).take(crate::tables::table::TABLES_PER_NODE_MAX);
         rows.filter_map(|row| TableDeclaration::from_row(&table.schema, |at| row.value(at))?.ok()).collect()
     }
 }
@@ -157,7 +165,12 @@ impl Transition<'_> {
 
     pub(crate) fn put_producer(&mut self, node: &NodeKey, table: &TableName, producer: Option<Producer>) {
         if self.state.producer(node, table) != producer.as_ref() {
-            self.state.producers.put(&mut self.state.whole, (node.clone(), table.clone()), producer);
+            self.state.producers.put((node.clone(), table.clone()), producer);
         }
     }
+}
+
+fn check_producers(state: &State) -> Result<(), String> {
+    let has_rows = |(node, table): &(NodeKey, TableName)| state.held_of(table, node).tables > 0;
+    ensure(state.producers.keys().all(has_rows), "a producer's node has the table")
 }

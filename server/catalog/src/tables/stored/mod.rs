@@ -23,6 +23,7 @@ use self::row::Location;
 pub use self::row::StoredRow;
 pub(crate) use self::row::first_string;
 use super::columnar;
+use crate::encoding::state_hash::{Part, buffer};
 use crate::replay::ApplyRules;
 
 /// The memory overhead charged per row.
@@ -39,6 +40,20 @@ enum Layout {
 }
 
 impl StoredRows {
+    /// The hash and size of a named record that consists of these rows followed by `rest`. For packed rows, the hash
+    /// equals that of the record's postcard encoding, but the rows are not encoded again.
+    pub(super) fn part(&self, kind: u8, name: impl Serialize, rest: impl Serialize) -> Part {
+        let head = postcard::to_extend(&(name, self.len()), buffer(kind)).expect("model types always encode");
+        let head_bytes = head.len();
+        let both = postcard::to_extend(&rest, head).expect("model types always encode");
+
+        let mut hasher = Xxh3Default::new();
+        hasher.update(&both[..head_bytes]);
+        self.hash_into(&mut hasher);
+        hasher.update(&both[head_bytes..]);
+        Part { hash: hasher.digest(), bytes: both.len() as u64 + self.charged_bytes() }
+    }
+
     /// Chooses the layout of a table snapshot.
     pub(crate) fn arranged(rows: PackedRows, level: FeatureLevel) -> Self {
         let columns = if ApplyRules::at(level).stores_by_column() { Columns::of(&rows) } else { None };

@@ -78,10 +78,10 @@ pub(super) fn over(
     }
     let not_yet = || coming.iter().filter(|(key, _)| !state.nodes.contains_key(*key)).map(|(_, ip)| ip);
     let remedy = "remove nodes with `DROP NODE`, or raise limits.nodes_max";
-    if state.addresses.nodes() + not_yet().count() >= nodes_max {
+    if state.nodes.addresses().nodes() + not_yet().count() >= nodes_max {
         return Some(format!("node {key} exceeds the node quota; the limit is {nodes_max} nodes: {remedy}"));
     }
-    let of_address = state.addresses.nodes_of(&node.ip) + not_yet().filter(|ip| **ip == node.ip).count();
+    let of_address = state.nodes.addresses().nodes_of(&node.ip) + not_yet().filter(|ip| **ip == node.ip).count();
     (of_address >= of_one && of_one < nodes_max).then(|| {
         format!("node {key} exceeds the node quota of address {:?}, which has {of_address} nodes; {remedy}", node.ip)
     })

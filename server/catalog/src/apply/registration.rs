@@ -3,15 +3,13 @@
 //! Epochs are assigned here, without a clock. A new epoch exceeds all earlier epochs of the name and is at least the
 //! entry's revision, so no two publishers of a name share one.
 
-use std::sync::Arc;
-
 use unum_proto::model::{NodeKey, NotRegistered, Registered, Registration};
 
-use super::publisher::{Publisher, Rival};
+use crate::NODES_MAX;
+use crate::nodes::publisher::{Publisher, Rival};
 use crate::settings::Exit;
-use crate::state::NODES_MAX;
 use crate::transition::Transition;
-use crate::{Hashed, NodeStatus, State};
+use crate::{NodeStatus, State};
 
 impl Transition<'_> {
     pub(crate) fn register(&mut self, registration: Registration) -> Registered {
@@ -74,23 +72,6 @@ impl Transition<'_> {
                 true
             }
             _ => false,
-        }
-    }
-
-    pub(super) fn put_publisher(&mut self, node: NodeKey, publisher: Publisher) {
-        let publisher = Hashed::publisher(&node, publisher);
-        let added = publisher.part();
-        let before = self.state.publishers.insert(node.clone(), Arc::new(publisher));
-        self.state.replaced(before.map(|before| before.part()), Some(added));
-    }
-
-    /// Deletes the lease on a node name.
-    pub(crate) fn remove_publisher(&mut self, node: &NodeKey) {
-        if let Some(removed) = self.state.publishers.remove(node) {
-            self.state.replaced(Some(removed.part()), None);
-        }
-        if let Some(removed) = self.state.publisher_identities.remove(node) {
-            self.state.replaced(Some(removed.part()), None);
         }
     }
 }
@@ -285,10 +266,8 @@ mod tests {
         let first = cluster.register(0, instance("a", "1"), false).unwrap();
         cluster.push(first, 1).unwrap();
         cluster.register(1, instance("b", "1"), false).unwrap_err();
-        let records = cluster.0.records().map(|(key, record)| (key.clone(), record.bytes(&key)));
-        let read = records.map(|(key, bytes)| crate::Record::read(&key.bytes(), &bytes).unwrap());
-        let restored = State::restore(cluster.0.revision, read.collect::<Vec<_>>()).unwrap();
-        assert_eq!(restored.whole, cluster.0.whole);
-        assert_eq!(restored.publishers, cluster.0.publishers);
+        let restored = cluster.0.restored();
+        assert_eq!(restored.part(), cluster.0.part());
+        assert_eq!(*restored.publishers, *cluster.0.publishers);
     }
 }

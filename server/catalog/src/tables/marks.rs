@@ -9,13 +9,10 @@
 use std::collections::BTreeSet;
 
 use unum_proto::model::{ALL_TABLES_LABEL, TableName, TableRefusal};
-use unum_proto::stored_text::{self, NOT_UPDATED};
+use unum_proto::stored_text::NOT_UPDATED;
 
+use crate::nodes::refusal::is_mark;
 use crate::{Node, Snapshot, State};
-
-pub(crate) fn is_mark(refusal: &TableRefusal) -> bool {
-    stored_text::is_not_updated(&refusal.why)
-}
 
 impl State {
     /// The marks of `node` after a push that has `refused` some tables and `updated` others.
