@@ -139,7 +139,6 @@ const METRICS: &[(&str, &str)] = &[
         "unum_unfinished_tables_dropped_total",
         "Multipart table uploads discarded because the remaining parts did not arrive",
     ),
-    ("unum_watches", "Open watches on this replica"),
 ];
 
 /// Installs the global metrics recorder, and returns the handle that renders Prometheus text. Call it only once.

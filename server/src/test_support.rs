@@ -26,6 +26,7 @@ use unum_service::cluster::upgrade::UpgradeService;
 use unum_service::history::HistoryService;
 use unum_service::ingest::IngestService;
 pub use unum_service::ingest::upload::{check_keys_label, keys_label_examples};
+use unum_service::live::LiveQueries;
 use unum_service::mutation::replica_settings::LocalReplica;
 use unum_service::node_config::ConfigService;
 use unum_service::query::{QueryService, Threads};
@@ -33,7 +34,6 @@ use unum_service::query_registry::QueryRegistry;
 pub use unum_service::query_registry::processlist::COLUMNS as PROCESSLIST_COLUMNS;
 pub use unum_service::query_registry::slow_query::COLUMNS as SLOW_QUERY_COLUMNS;
 pub use unum_service::query_registry::statements_summary::COLUMNS as STATEMENTS_SUMMARY_COLUMNS;
-use unum_service::watch::live::LiveQueries;
 use unum_storage::{Identity, MemoryEngine, Store, StoreId};
 
 use crate::config::settings::{go_together, would_take};

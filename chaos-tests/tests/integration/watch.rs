@@ -412,19 +412,13 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
     for (failure, limit) in [(rows.failure().await?, "10000 rows"), (bytes.failure().await?, "8388608 bytes")] {
         assert!(failure.code() == ErrorCode::LimitExceeded && failure.to_string().contains(limit), "{failure}");
     }
-    let frugal = cluster.client(1)?;
-    frugal.query("SET query_memory_bytes_max = 100000").await?;
-    let text = "SELECT REPEAT('x', value * 100) FROM cluster_counter";
-    frugal.query(text).await?;
-    assert_eq!(frugal.watch(text).await.unwrap_err().code(), ErrorCode::LimitExceeded, "the held result is charged");
-
     until_no_watch(&client).await?;
-    let mut watches = futures::future::try_join_all((0..32).map(|_| client.watch(COUNTER))).await?;
-    let (head, mut body) = Events::request(&cluster, 1, "POST /v1/watch", "", COUNTER).await?;
-    assert!(head.status == 429 && body.line().await?.is_some_and(|body| body.contains("32 watches")), "{head}");
-    assert_eq!(cluster.metric(1, "unum_watches"), Some(32.0));
-    watches.pop();
-    client.watch(COUNTER).await?;
+
+    let _watches = futures::future::try_join_all((0..300).map(|_| client.watch(COUNTER))).await?;
+    let is_shared = || {
+        (cluster.metric(1, "unum_live_followers"), cluster.metric(1, "unum_live_queries")) == (Some(300.0), Some(1.0))
+    };
+    until("equal watches share one feed", async || is_shared().then_some(())).await?;
 
     let peer = Client::builder([cluster.member(1).peer_addr.clone()]).build()?;
     for error in [peer.watch(COUNTER).await.unwrap_err(), peer.history_blocks().await.unwrap_err()] {
@@ -456,7 +450,6 @@ async fn watches_are_listed_and_can_be_killed_from_any_replica() -> Result<()> {
     let mut slow = Watcher::start(&client, costly).await?;
     let id = find("info LIKE '%SLEEP%' AND state = 'throttled'").await?;
     node.push(counter(600)).await?;
-    find(&format!("id = {id} AND state = 'running'")).await?;
     other.query(&format!("KILL {id}")).await?;
     assert_eq!(slow.failure().await?.code(), ErrorCode::Killed);
 

@@ -6,7 +6,7 @@ use unum_raft::BarrierError;
 use unum_sql::Named;
 
 use super::error::Error;
-use super::watch;
+use crate::live;
 
 impl Error {
     pub fn diagnostic(&self) -> Diagnostic {
@@ -50,13 +50,13 @@ fn code_of_statement(error: &unum_sql::Error) -> Code {
     }
 }
 
-impl watch::Error {
+impl live::Error {
     pub fn diagnostic(&self) -> Diagnostic {
         let code = match self {
             Self::Query(error) => return error.diagnostic(),
-            Self::TooMany(_) | Self::LiveLimit { .. } => Code::Overloaded,
+            Self::LiveLimit { .. } => Code::Overloaded,
             Self::SchemaChanged => Code::SchemaChanged,
-            Self::SlowClient(_) | Self::Overtaken => Code::Timeout,
+            Self::Overtaken => Code::Timeout,
         };
         Diagnostic::new(code, self.to_string())
     }

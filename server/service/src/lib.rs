@@ -15,7 +15,7 @@
 //! - [`rules`]: evaluating rules.
 //! - `rollout`: the guard that advances or rolls back staged changes.
 //! - `alerts`: delivery of findings and alarms to Alertmanager and webhooks.
-//! - [`watch`]: rerunning a SELECT and streaming the changes of its result.
+//! - [`live`]: streaming the changes of a query's result to followers and watches.
 //! - [`cluster`]: bootstrap, membership changes, backup and upgrades.
 //! - [`maintenance`]: health checks, failure detection, garbage collection and defragmentation.
 
@@ -30,6 +30,7 @@ mod diagnostic;
 mod error;
 pub mod history;
 pub mod ingest;
+pub mod live;
 pub mod maintenance;
 pub mod mutation;
 pub mod node_config;
@@ -40,4 +41,3 @@ pub mod query_registry;
 pub mod rollout;
 pub mod rules;
 pub mod turns;
-pub mod watch;

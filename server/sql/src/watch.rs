@@ -1,10 +1,8 @@
-//! What a watched statement may depend on: it must be a SELECT that reads no history, and its result counts as query memory.
+//! What a watched statement may depend on: it must be a SELECT that reads no history.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 use sqlparser::ast::{TableFactor, Visitor};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::Token;
@@ -15,7 +13,7 @@ use unum_proto::model::SqlSession;
 
 use crate::history::signatures;
 use crate::tables::stored_views::has_as_of;
-use crate::{Digest, Error, QueryMemory, Read, ReadContext};
+use crate::{Digest, Error, Read, ReadContext};
 
 /// The error for an attempt to watch a statement that is not a SELECT.
 pub fn not_a_select() -> Error {
@@ -91,25 +89,5 @@ impl Visitor for NamedTables<'_> {
             self.tables.push((schema_of(name, self.session), table));
         }
         ControlFlow::Continue(())
-    }
-}
-
-/// Query memory that a watch holds between two runs. Dropping it releases the memory.
-#[derive(Debug)]
-pub struct HeldMemory(MemoryReservation);
-
-impl HeldMemory {
-    /// Creates an empty reservation.
-    pub fn new(memory: &Arc<QueryMemory>) -> Self {
-        let pool: Arc<dyn MemoryPool> = Arc::clone(memory) as _;
-        Self(MemoryConsumer::new("watched result").register(&pool))
-    }
-
-    /// Holds this many bytes from now on.
-    ///
-    /// # Errors
-    /// If that exceeds the query's or the replica's limit.
-    pub fn resize(&self, bytes: usize) -> Result<(), Error> {
-        Ok(self.0.try_resize(bytes)?)
     }
 }

@@ -10,7 +10,7 @@ use unum_frontend::local_users::LocalUsers;
 use unum_frontend::mysql::{self, Authenticator};
 use unum_frontend::publishing::Publishing;
 use unum_service::ingest::upload::UploadService;
-use unum_service::watch::live::LiveQueries;
+use unum_service::live::LiveQueries;
 
 use super::services::Context;
 use crate::config::Options;

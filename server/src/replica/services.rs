@@ -21,12 +21,12 @@ use unum_service::cluster::backup::BackupService;
 use unum_service::cluster::upgrade::UpgradeService;
 use unum_service::history::HistoryService;
 use unum_service::ingest::IngestService;
+use unum_service::live::LiveQueries;
 use unum_service::maintenance::{defrag, health, liveness, narrowing, node_gc, past_gc, table_gc, upload_gc};
 use unum_service::mutation::replica_settings::LocalReplica;
 use unum_service::node_config::ConfigService;
 use unum_service::query::{QueryService, Threads};
 use unum_service::query_registry::QueryRegistry;
-use unum_service::watch::live::LiveQueries;
 use unum_service::{pace, rollout, rules};
 use unum_storage::DataDir;
 

@@ -45,8 +45,8 @@ pub struct WatchBatch {
 }
 
 impl Client {
-    /// Watches a `SELECT`, which a replica reruns every second. Every run is linearizable, and has the client's timeout
-    /// and the SQL session as it is now.
+    /// Watches a `SELECT`, which a replica reruns at most once a second. The first batch is linearizable. Each run has the
+    /// client's timeout, and the SQL session as it is now.
     ///
     /// # Errors
     /// Those of [`Client::query`]. The error is [`Error::Statement`] if the statement is not a `SELECT`, reads the
@@ -68,7 +68,7 @@ impl Client {
         self.open_watch(sql, parameters.into_iter().collect(), Some(interval)).await
     }
 
-    /// Like [`Client::watch_with`], but the query runs when its inputs change, and shares its runs with equal queries.
+    /// Like [`Client::watch_with`], but the query runs as soon as its inputs change.
     ///
     /// # Errors
     /// Those of [`Client::watch`].
@@ -106,7 +106,7 @@ fn protocol_error(why: impl ToString) -> Error {
 }
 
 impl Watch {
-    /// The time between runs for [`Client::watch`].
+    /// The shortest time between runs for [`Client::watch`].
     pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(1);
 
     /// Waits for the next batch. The first adds the whole result. A batch without changes confirms that the result is

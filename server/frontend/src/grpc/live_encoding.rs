@@ -6,17 +6,17 @@ use std::time::Duration;
 use arrow::array::RecordBatch;
 use prost::Message;
 use unum_proto::wire::{self, FollowReply, WatchReply};
-use unum_service::watch::Error;
-use unum_service::watch::live::{BatchEnd, Content, Encoding, Form, NEXT_BATCH_WITHIN, PIECE_BYTES, Pieces};
+use unum_service::live::{BatchEnd, Content, Encoding, Error, Form, NEXT_BATCH_WITHIN, PIECE_BYTES, Pieces};
 use unum_sql::values::Type;
 
 use super::arrow_stream::{ArrowStream, EncodedSchemas};
 
 /// Writes [`FollowReply`].
-pub(super) static VALUES: Encoding = Encoding { name: "protobuf", encode: encode_values, finish: finish_values };
+pub(super) static VALUES: Encoding =
+    Encoding { name: "protobuf", encode: encode_values, open: None, finish: finish_values };
 
 /// Writes [`WatchReply`].
-pub(super) static ARROW: Encoding = Encoding { name: "arrow", encode: encode_arrow, finish: finish_arrow };
+pub(super) static ARROW: Encoding = Encoding { name: "arrow", encode: encode_arrow, open: None, finish: finish_arrow };
 
 fn encode_values(Content { form, delta, summary }: &Content<'_>, pieces: &mut Pieces) -> Result<Vec<u8>, Error> {
     let mut reply = FollowReply {
@@ -59,18 +59,19 @@ fn finish_values(start: &[u8], end: &BatchEnd) -> Vec<u8> {
     framed(start, &FollowReply { batch: Some(batch), ..FollowReply::default() })
 }
 
-fn encode_arrow(Content { form, delta, summary }: &Content<'_>, pieces: &mut Pieces) -> Result<Vec<u8>, Error> {
-    if *form != Form::Progress {
-        let encoded = ArrowStream::of_batch(&delta.rows, &EncodedSchemas::default());
+fn encode_arrow(content: &Content<'_>, pieces: &mut Pieces) -> Result<Vec<u8>, Error> {
+    let (changes, is_snapshot) = (content.counted_rows()?, content.form == Form::Snapshot);
+    if is_snapshot || !changes.counts().is_empty() {
+        let encoded = ArrowStream::of_batch(changes.rows(), &EncodedSchemas::default());
         let encoded = encoded.map_err(|status| unum_sql::Error::Internal(status.message().to_owned()))?;
         for chunk in encoded.chunks(PIECE_BYTES) {
             pieces.push(&framed(&[], &WatchReply { arrow_stream: chunk.to_vec(), batch: None }))?;
         }
     }
     let batch = wire::WatchBatch {
-        footer: Some(summary.footer.clone().into()),
-        is_snapshot: *form == Form::Snapshot,
-        counts: delta.changes().map(|(count, _)| count).collect(),
+        footer: Some(content.summary.footer.clone().into()),
+        is_snapshot,
+        counts: changes.counts().to_vec(),
         next_within_ms: milliseconds(NEXT_BATCH_WITHIN),
         ..wire::WatchBatch::default()
     };

@@ -13,12 +13,11 @@ use hyper::body::Frame;
 use parking_lot::Mutex;
 use tonic::body::Body;
 use tonic::{Request, Response, Status};
-use unum_proto::model::{Principal, Query};
+use unum_proto::model::Principal;
 use unum_proto::wire;
 use unum_service::auth::login::LogInService;
-use unum_service::auth::principal::Requester;
-use unum_service::watch::ResumeToken;
-use unum_service::watch::live::{Encoding, Follower, LiveQueries};
+use unum_service::live;
+use unum_service::live::{Encoding, Follower, LiveQueries};
 
 use super::authorization::requester;
 use super::live_encoding::VALUES;
@@ -39,11 +38,9 @@ service! {
     fn follow(wire::FollowRequest) -> ResponseStream<wire::FollowReply>;
 }
 
-/// What the requests of both kinds of watch have in common.
+/// What the requests of both services have in common.
 pub(super) struct Opening {
-    pub(super) query: Query,
-    pub(super) requester: Requester,
-    pub(super) resume: Option<ResumeToken>,
+    pub(super) request: live::Request,
     /// Verify it again for each batch. Certificates need no such check: revocation or expiry closes the connection.
     pub(super) session_token: Option<String>,
 }
@@ -63,7 +60,7 @@ impl Opening {
         let query = query.ok_or_else(|| Status::invalid_argument("the request has no query; set it"))?;
         let query = request::query(query, &requester)?;
         let resume = (!resume_token.is_empty()).then(|| resume_token.parse()).transpose().map_err(from_invalid)?;
-        Ok(Self { query, requester, resume, session_token })
+        Ok(Self { request: live::Request { query, requester, resume, interval: None }, session_token })
     }
 }
 
@@ -79,10 +76,10 @@ impl LiveQueryApi {
     /// `encoding` must write messages of type `T`.
     pub(super) async fn respond<T: Send + 'static>(
         &self,
-        Opening { query, requester, resume, session_token }: Opening,
+        Opening { request, session_token }: Opening,
         encoding: &'static Encoding,
     ) -> Result<Response<ResponseStream<T>>, Status> {
-        let follower = self.live.follow(query, requester, resume, encoding).await.map_err(from_watch)?;
+        let follower = self.live.follow(request, encoding).await.map_err(from_watch)?;
         let frames = Frames { follower, log_ins: self.log_ins.clone(), session_token };
         let body = Body::new(StreamBody::new(stream::try_unfold(Some(Box::new(frames)), Frames::step)));
         let mut response = Response::new(stream::empty().boxed());

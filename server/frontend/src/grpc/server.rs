@@ -36,9 +36,9 @@ use unum_service::cluster::backup::BackupService;
 use unum_service::cluster::upgrade::UpgradeService;
 use unum_service::history::HistoryService;
 use unum_service::ingest::IngestService;
+use unum_service::live::LiveQueries;
 use unum_service::node_config::{ConfigService, KillService};
 use unum_service::query::QueryService;
-use unum_service::watch::live::LiveQueries;
 
 use super::access::AccessApi;
 use super::admin::AdminApi;
@@ -58,7 +58,6 @@ use super::replica::ReplicaApi;
 use super::sessions::SessionsApi;
 use super::upgrade::UpgradeApi;
 use super::uploads::Uploads;
-use super::watch::WatchApi;
 use super::{authorization, long_errors, status, zero_copy};
 use crate::connections::MemberAddresses;
 use crate::flight;
@@ -184,9 +183,7 @@ pub async fn serve_clients(
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let flight = flight::service(Arc::clone(&query), log_ins.clone());
     let live = LiveQueryApi { live, log_ins: log_ins.clone() };
-    let watch =
-        WatchApi { queries: Arc::clone(&query), live: live.clone(), schemas: Arc::default(), stop: stop.clone() };
-    let watch = QueryWatchServer::new(watch)
+    let watch = QueryWatchServer::new(live.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let live = LiveQueryServer::new(live).max_decoding_message_size(MESSAGE_BYTES_MAX);

@@ -30,7 +30,7 @@ use unum_raft::{BarrierError, ProposeError};
 use unum_service::auth::login::LogInError;
 use unum_service::cluster::init;
 use unum_service::query::ErrorCode;
-use unum_service::{query, watch};
+use unum_service::{live, query};
 
 use crate::mysql::error::{number_and_state, number_and_state_of_watch};
 
@@ -97,14 +97,11 @@ pub(crate) fn from_query(error: query::Error) -> Status {
     diagnostic::attach(status, error.diagnostic().into())
 }
 
-pub(crate) fn from_watch(error: watch::Error) -> Status {
+pub(crate) fn from_watch(error: live::Error) -> Status {
     let code = match error {
-        watch::Error::Query(error) => return from_query(error),
-        watch::Error::TooMany(_)
-        | watch::Error::LiveLimit { .. }
-        | watch::Error::SlowClient(_)
-        | watch::Error::Overtaken => Code::Unavailable,
-        watch::Error::SchemaChanged => Code::Aborted,
+        live::Error::Query(error) => return from_query(error),
+        live::Error::LiveLimit { .. } | live::Error::Overtaken => Code::Unavailable,
+        live::Error::SchemaChanged => Code::Aborted,
     };
     let status = error_number::attach(Status::new(code, error.to_string()), number_and_state_of_watch(&error).0.into());
     diagnostic::attach(status, error.diagnostic().into())

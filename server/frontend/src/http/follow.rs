@@ -1,4 +1,4 @@
-//! The `/v1/follow` endpoint: a live query as server-sent events.
+//! The endpoints `/v1/follow` and `/v1/watch`: a live query as server-sent events.
 //!
 //! Like a stream of settings, it counts as a gRPC client's connection, and keeps none of the HTTP port's own slots.
 
@@ -8,29 +8,21 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Extension, Request, State};
+use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use unum_service::watch::Error;
-use unum_service::watch::live::{BatchEnd, Content, Encoding, Follower, Form, LiveQueries, PIECE_BYTES, Pieces};
+use unum_service::live::{self, Error, Follower, Interval, LiveQueries};
 
 use super::api::QueryApi;
 use super::auth::Caller;
-use super::events::{self, ChangeList};
 use super::problem::Problem;
 use super::request::ParsedRequest;
-use super::response::{BigInt, warning_fields};
+use super::{event_encoding, events};
 use crate::connections::{SharedSlots, SlotHandle};
-
-static NUMBERS: Encoding =
-    Encoding { name: "json", encode: |content, pieces| encode(content, BigInt::Number, pieces), finish };
-static STRINGS: Encoding = Encoding {
-    name: "json with quoted numbers",
-    encode: |content, pieces| encode(content, BigInt::String, pieces),
-    finish,
-};
+use crate::mysql::error::{Failure, number_and_state_of_watch};
 
 #[derive(Debug)]
 struct FollowApi {
@@ -40,10 +32,22 @@ struct FollowApi {
 }
 
 pub(super) fn routes(api: QueryApi, live: LiveQueries, client_slots: SharedSlots) -> Router {
-    Router::new().route("/v1/follow", get(open).post(open)).with_state(Arc::new(FollowApi { api, live, client_slots }))
+    let follow = |state, caller, connection, request| open(Endpoint::Follow, state, caller, connection, request);
+    let watch = |state, caller, connection, request| open(Endpoint::Watch, state, caller, connection, request);
+    Router::new()
+        .route("/v1/follow", get(follow).post(follow))
+        .route("/v1/watch", get(watch).post(watch))
+        .with_state(Arc::new(FollowApi { api, live, client_slots }))
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Endpoint {
+    Follow,
+    Watch,
 }
 
 async fn open(
+    endpoint: Endpoint,
     State(state): State<Arc<FollowApi>>,
     Extension(caller): Extension<Caller>,
     Extension(connection): Extension<SlotHandle>,
@@ -52,11 +56,18 @@ async fn open(
     let (head, body) = request.into_parts();
     let (requester, ParsedRequest { query, bigint, interval_ms, .. }) =
         events::read_request(&state.api, &caller, &head, body).await?;
-    if interval_ms.is_some() {
-        return Err(Problem::wrong("interval_ms applies only to /v1/watch; omit it"));
-    }
-    let encoding = if bigint == BigInt::String { &STRINGS } else { &NUMBERS };
-    let mut follower = state.live.follow(query, requester, events::resume_token(&head.headers)?, encoding).await?;
+    let (interval, encoding) = match endpoint {
+        Endpoint::Follow if interval_ms.is_some() => {
+            return Err(Problem::wrong("interval_ms applies only to /v1/watch; omit it"));
+        }
+        Endpoint::Follow => (None, event_encoding::ordered(bigint)),
+        Endpoint::Watch => {
+            (Some(Interval::from_ms(interval_ms).map_err(Error::from)?), event_encoding::counted(bigint))
+        }
+    };
+
+    let request = live::Request { query, requester, resume: events::resume_token(&head.headers)?, interval };
+    let mut follower = state.live.follow(request, encoding).await?;
     // A failure of the first run gets an HTTP status.
     let first = follower.next_piece().await?;
     let evicted = connection.move_to(&state.client_slots).map_err(Problem::too_many)?;
@@ -99,28 +110,15 @@ impl Events {
     }
 }
 
-fn encode(
-    Content { form, delta, summary }: &Content<'_>,
-    bigint: BigInt,
-    pieces: &mut Pieces,
-) -> Result<Vec<u8>, Error> {
-    let start = events::start(*form == Form::Snapshot, &delta.rows);
-    let mut piece = format!("{start}{},\"changes\":[", warning_fields(&summary.footer)).into_bytes();
-    let mut list = ChangeList::new(summary.header, &delta.rows, bigint)?;
-    let mut members = delta.changes().map(|(count, index)| format!("\"diff\":{count},\"index\":{index}"));
-    loop {
-        let has_more = list.write_some(&mut members, &mut piece)?;
-        if piece.len() >= PIECE_BYTES {
-            pieces.push(&std::mem::take(&mut piece))?;
-        }
-        if !has_more {
-            return Ok(piece);
-        }
+impl From<live::Error> for Problem {
+    fn from(error: live::Error) -> Self {
+        let status = match error {
+            live::Error::Query(error) => return error.into(),
+            live::Error::LiveLimit { .. } => StatusCode::TOO_MANY_REQUESTS,
+            live::Error::SchemaChanged => StatusCode::CONFLICT,
+            live::Error::Overtaken => StatusCode::REQUEST_TIMEOUT,
+        };
+        let (code, state) = number_and_state_of_watch(&error);
+        Self::new(status, Failure { code, state, message: error.to_string() }).with_code(error.diagnostic().code)
     }
-}
-
-fn finish(start: &[u8], end: &BatchEnd) -> Vec<u8> {
-    let counts = events::counts(end.header, end.row_count.into());
-    let age_ms = end.age.as_micros().div_ceil(1000);
-    [start, format!("],{counts},\"age_ms\":{age_ms}}}\nid: {}\n\n", end.token).as_bytes()].concat()
 }

@@ -9,6 +9,7 @@ mod auth;
 mod bodies;
 mod cluster;
 mod cookie;
+mod event_encoding;
 mod events;
 mod fields;
 mod follow;
@@ -26,7 +27,6 @@ mod report;
 mod request;
 mod response;
 mod session;
-mod watch;
 
 use std::future::{Ready, ready};
 use std::pin::pin;
@@ -52,7 +52,7 @@ use tower::Layer;
 use unum_service::cluster::init::InitialMember;
 use unum_service::ingest::ShedPushes;
 use unum_service::ingest::upload::UploadService;
-use unum_service::watch::live::LiveQueries;
+use unum_service::live::LiveQueries;
 
 pub use self::api::QueryApi;
 pub use self::auth::Trusted;
@@ -130,7 +130,6 @@ pub async fn serve(
         .layer(middleware::from_fn_with_state(queries.clone(), session::renew))
         .merge(session::routes(queries.clone()))
         .merge(publishers)
-        .merge(watch::routes(queries.clone(), stop.clone()))
         .layer(middleware::from_fn(session::without_password_dialog))
         .layer(middleware::from_fn_with_state(queries.clone(), cluster::check));
     let (routes, probes) = (api.merge(assets::routes(queries)), probes::routes(probes).merge(liveness()));

@@ -9,7 +9,7 @@ use mysql_common::packets::{ErrPacket, ServerError, SqlState};
 use mysql_common::proto::MySerialize;
 use unum_common::log_throttle::LogThrottle;
 use unum_service::auth::login::LogInError;
-use unum_service::{query, watch};
+use unum_service::{live, query};
 use unum_sql::{ErrorKind, Named};
 
 use super::wire::ConnectionError;
@@ -185,12 +185,12 @@ pub(crate) fn number_and_state(error: &query::Error) -> (u16, &'static [u8; 5]) 
 }
 
 /// The MySQL error number and SQLSTATE of a failed watch.
-pub(crate) fn number_and_state_of_watch(error: &watch::Error) -> (u16, &'static [u8; 5]) {
+pub(crate) fn number_and_state_of_watch(error: &live::Error) -> (u16, &'static [u8; 5]) {
     match error {
-        watch::Error::Query(error) => number_and_state(error),
-        watch::Error::TooMany(_) | watch::Error::LiveLimit { .. } => TOO_MANY,
-        watch::Error::SchemaChanged => (1412, GENERAL),
-        watch::Error::SlowClient(_) | watch::Error::Overtaken => (1161, CONNECTION),
+        live::Error::Query(error) => number_and_state(error),
+        live::Error::LiveLimit { .. } => TOO_MANY,
+        live::Error::SchemaChanged => (1412, GENERAL),
+        live::Error::Overtaken => (1161, CONNECTION),
     }
 }
 

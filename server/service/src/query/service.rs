@@ -28,7 +28,7 @@ use crate::cluster::peer_monitor;
 use crate::cpu_time::CpuMeter;
 use crate::history::HistoryService;
 use crate::mutation::replica_settings::LocalReplica;
-use crate::query_registry::{ListedFollower, OpenConnection, OpenWatch, QueryRegistry, TooManyWatches};
+use crate::query_registry::{ListedFollower, OpenConnection, QueryRegistry};
 
 /// How often snapshots are checked against their age limit.
 const SNAPSHOT_EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -87,29 +87,13 @@ impl QueryService {
         result.map_err(counted)
     }
 
-    /// Lists a watch in the process list.
-    pub(crate) fn open_watch(&self, query: &Query, requester: &Requester) -> Result<OpenWatch, TooManyWatches> {
-        self.replica.log.open_watch(self.replica.request(query, requester))
-    }
-
-    /// Like [`QueryService::execute`], but rejects commands and reads of the history.
-    pub(crate) async fn execute_watched(
-        &self,
-        query: Query,
-        requester: Requester,
-        cpu: &CpuMeter,
-    ) -> Result<ResultStream, Error> {
-        let result = self.begin(query, requester, ResultMode::WatchedRows, Some(cpu), None).await;
-        self.count(result.is_ok());
-        result.map_err(counted)
-    }
-
     /// Lists the follower of a live query in the process list.
-    pub(crate) fn list_follower(&self, query: &Query, requester: &Requester) -> ListedFollower {
-        self.replica.log.list_follower(self.replica.request(query, requester))
+    pub(crate) fn list_follower(&self, query: &Query, requester: &Requester, is_watch: bool) -> ListedFollower {
+        self.replica.log.list_follower(self.replica.request(query, requester), is_watch)
     }
 
-    /// Like [`QueryService::execute_watched`], but reads the given state and records what the result depends on.
+    /// Like [`QueryService::execute`], but reads the given state and records what the result depends on. It rejects
+    /// commands and reads of the history.
     pub(crate) async fn execute_traced(
         &self,
         query: Query,

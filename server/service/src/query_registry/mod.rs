@@ -13,7 +13,6 @@ mod registry;
 pub mod slow_query;
 mod snapshots;
 pub mod statements_summary;
-mod watches;
 
 pub(crate) use self::admission::{AdmissionError, HELD_MAX};
 pub use self::connections::OpenConnection;
@@ -21,4 +20,3 @@ pub(crate) use self::end::End;
 pub(crate) use self::followers::ListedFollower;
 pub(crate) use self::handle::{QueryHandle, Request, SENDS_ROWS};
 pub use self::registry::{HistoryMark, Options, QueryRegistry, Tracked};
-pub(crate) use self::watches::{OpenWatch, TooManyWatches};

@@ -26,7 +26,6 @@ use super::processlist::ProcessRow;
 use super::slow_query::SlowQueries;
 use super::snapshots::{SnapshotError, Snapshots};
 use super::statements_summary::Summaries;
-use super::watches::{OpenWatch, TooManyWatches, Watches};
 use super::{processlist, slow_query, statements_summary};
 
 /// Minimum age of a statement before it is killed because its login is no longer valid.
@@ -59,7 +58,6 @@ struct Inner {
     redacts: AtomicBool,
     statements: Mutex<Statements>,
     connections: Connections,
-    watches: Watches,
     followers: Followers,
     memory: Arc<SharedMemory>,
     slow: Mutex<SlowQueries>,
@@ -84,7 +82,6 @@ impl QueryRegistry {
             redacts: AtomicBool::new(false),
             statements: Mutex::default(),
             connections: Connections::default(),
-            watches: Watches::default(),
             followers: Followers::default(),
             memory,
             slow: Mutex::default(),
@@ -126,23 +123,11 @@ impl QueryRegistry {
         self.0.redacts.store(redact, Ordering::Relaxed);
     }
 
-    /// Lists a watch until the returned registration is dropped.
-    ///
-    /// # Errors
-    /// When the replica or the user has too many.
-    pub(crate) fn open_watch(&self, request: Request) -> Result<OpenWatch, TooManyWatches> {
-        self.0.watches.open(self.0.replica, self.watch_handle(request))
-    }
-
     /// Lists the follower of a live query until the returned registration is dropped.
-    pub(crate) fn list_follower(&self, request: Request) -> ListedFollower {
-        self.0.followers.add(self.watch_handle(request))
-    }
-
-    fn watch_handle(&self, request: Request) -> QueryHandle {
+    pub(crate) fn list_follower(&self, request: Request, is_watch: bool) -> ListedFollower {
         let Inner { replica, first, count, memory, .. } = self.0.as_ref();
         let id = QueryId::new(*replica, first.wrapping_add(count.fetch_add(1, Ordering::Relaxed)));
-        QueryHandle::new(id, request, true, Arc::clone(memory))
+        self.0.followers.add(QueryHandle::new(id, request, true, Arc::clone(memory)), is_watch)
     }
 
     /// Whether a query may wait for the state that it reads.
@@ -202,7 +187,7 @@ impl QueryRegistry {
         let is_connected = self.0.connections.kill(id, only_of, connection);
         let query = self.0.statements.lock().all.get(&id).cloned();
         let mut is_killed = is_connected;
-        for query in self.0.watches.get(id).into_iter().chain(self.0.followers.get(id)).chain(query) {
+        for query in self.0.followers.get(id).into_iter().chain(query) {
             if only_of.is_none_or(|user| query.request.user == user) {
                 query.end.set(End::Killed);
                 query.set_stage("ending");
@@ -243,7 +228,7 @@ impl QueryRegistry {
     fn queries(&self, followers: Vec<Arc<QueryHandle>>) -> Vec<(&'static str, Arc<QueryHandle>)> {
         let mut listed: BTreeMap<_, _> =
             self.0.statements.lock().all.iter().map(|(id, query)| (*id, ("Query", Arc::clone(query)))).collect();
-        listed.extend(self.0.watches.all().into_iter().chain(followers).map(|watch| (watch.id, ("Watch", watch))));
+        listed.extend(followers.into_iter().map(|watch| (watch.id, ("Watch", watch))));
         listed.into_values().collect()
     }
 
@@ -262,7 +247,7 @@ impl QueryRegistry {
 
     /// The queries that run, as a table that fits into one push.
     pub fn running_table(&self) -> Result<TableSnapshot, Invalid> {
-        let running = self.queries(Vec::new());
+        let running = self.queries(self.0.followers.oldest_watches());
         let redact = self.0.redacts.load(Ordering::Relaxed);
         let info_bytes_max = processlist::pushed_info_bytes(running.len());
         let rows = running

@@ -9,7 +9,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::run::FeedId;
-use crate::watch::pacing::THREADS_MAX;
+
+/// The threads that all feeds may keep busy: a quarter of the two that run short queries.
+const THREADS_MAX: f64 = 0.5;
 
 #[derive(Debug)]
 pub(super) struct Budget {

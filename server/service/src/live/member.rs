@@ -1,21 +1,24 @@
 //! The hub's record of one follower, and the key by which followers share a feed.
 
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
-use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use unum_catalog::State;
 use unum_catalog::access::Privilege;
+use unum_proto::model::{PackedRows, SqlSession};
 use unum_proto::model::{Query, QueryId, ReplicaId, Value};
 use unum_sql::tables::tracking::Audience;
 
+use super::Error;
+use super::Interval;
 use super::mailbox::{Mailbox, Update};
 use super::quota::{Quotas, Reservation};
 use crate::auth::principal::Requester;
 use crate::query;
 use crate::query_registry::{ListedFollower, QueryHandle};
-use crate::watch::Error;
 
 /// The silence after which a follower gets a batch without changes. After 10 s, its connection would count as idle.
 const PROGRESS_AFTER: Duration = Duration::from_millis(9500);
@@ -26,12 +29,46 @@ pub const NEXT_BATCH_WITHIN: Duration = Duration::from_secs(15);
 /// Followers with equal keys get the same result.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key {
-    statement: [u8; 32],
+    statement: Arc<Statement>,
     /// `None` means all.
     privileges: Option<Vec<Privilege>>,
     pub(super) audience: Audience,
     user: Option<String>,
     connection: Option<QueryId>,
+}
+
+impl Key {
+    pub(super) fn interval(&self) -> Option<Duration> {
+        self.statement.interval.map(|interval| interval.0)
+    }
+}
+
+/// The parts of a request that decide its results.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Statement {
+    sql: String,
+    /// Encoded, so that doubles are compared by their bits.
+    parameters: Vec<u8>,
+    schema: String,
+    variables: BTreeMap<String, String>,
+    memory_bytes_max: Option<NonZeroU64>,
+    is_authenticated: bool,
+    interval: Option<Interval>,
+}
+
+impl Statement {
+    fn new(query: &Query, requester: &Requester, interval: Option<Interval>) -> Self {
+        let SqlSession { schema, variables, warnings: _ } = query.session.clone();
+        Self {
+            sql: query.sql.clone(),
+            parameters: PackedRows::from(vec![query.parameters.clone()]).as_bytes().to_vec(),
+            schema,
+            variables,
+            memory_bytes_max: query.memory_bytes_max,
+            is_authenticated: requester.who.user().is_some(),
+            interval,
+        }
+    }
 }
 
 /// Dropping it ends the follower.
@@ -46,8 +83,7 @@ pub(super) struct Member {
     /// A time before its read barrier.
     pub(super) arrived_at: Instant,
     delivery: Delivery,
-    /// The hash of the text, the parameters and the session.
-    statement: [u8; 32],
+    statement: Arc<Statement>,
     mailbox: Arc<Mailbox>,
     listed: ListedFollower,
     replica: ReplicaId,
@@ -70,6 +106,7 @@ impl Member {
     pub(super) fn new(
         mut query: Query,
         requester: Requester,
+        interval: Option<Interval>,
         listed: ListedFollower,
         quotas: &Quotas,
     ) -> Result<Self, Error> {
@@ -77,11 +114,9 @@ impl Member {
         let owner = Arc::from(listed.owner());
         let _reservations =
             [quotas.followers.reserve(&owner, 1)?, quotas.statement_bytes.reserve(&owner, bytes_of(&query))?];
-        let is_authenticated = requester.who.user().is_some();
-        let statement = (&query.sql, &query.parameters, &query.session, query.memory_bytes_max, is_authenticated);
         let arrived_at = Instant::now();
         Ok(Self {
-            statement: Sha256::digest(format!("{statement:?}")).into(),
+            statement: Arc::new(Statement::new(&query, &requester, interval)),
             query,
             // A run has the ID of the member that it runs as, so `KILL` ends both.
             requester: Requester { connection: Some(listed.handle().id), ..requester },
@@ -111,7 +146,7 @@ impl Member {
         // Services that push as different nodes still see the same data.
         let affects_reads = |privilege: &&Privilege| !matches!(privilege, Privilege::Push(_));
         Ok(Key {
-            statement: self.statement,
+            statement: Arc::clone(&self.statement),
             privileges: rights.privileges().map(|all| all.iter().filter(affects_reads).cloned().collect()),
             audience: self.audience,
             user: (self.audience >= Audience::User).then(|| self.query.user.clone()),
@@ -130,8 +165,11 @@ impl Member {
         matches!(self.delivery, Delivery::Waiting { .. })
     }
 
-    pub(super) fn needs_progress(&self, now: Instant) -> bool {
-        matches!(self.delivery, Delivery::Served { at } if now - at >= PROGRESS_AFTER)
+    /// A watch is also told after each interval, if a read barrier has confirmed the result since.
+    pub(super) fn needs_progress(&self, confirmed_at: Instant, now: Instant) -> bool {
+        let Delivery::Served { at } = self.delivery else { return false };
+        let is_interval_over = self.statement.interval.is_some_and(|interval| now - at >= interval.0);
+        now - at >= PROGRESS_AFTER || (is_interval_over && confirmed_at >= at)
     }
 
     /// Delivers a result, unless it is too old to be the first.
@@ -174,6 +212,6 @@ impl Drop for Member {
 fn bytes_of(query: &Query) -> usize {
     let parameters = query.parameters.iter().map(|value| size_of::<Value>() + value.bytes());
     let variables = query.session.variables.iter().map(|(name, value)| name.len() + value.len());
-    // The process list has a copy of the text.
-    2 * query.sql.len() + parameters.chain(variables).sum::<usize>()
+    // The key has a copy of everything, and the process list another of the text.
+    3 * query.sql.len() + 2 * parameters.chain(variables).sum::<usize>()
 }

@@ -7,13 +7,13 @@ use tokio::time::Instant;
 use unum_common::fault_injection::{Bug, planted};
 use unum_sql::tables::tracking::{Changes, Effect, Inputs};
 
+use super::Error;
 use super::mailbox::{Position, Update};
 use super::member::{Key, Member};
 use super::quota::Reservation;
 use super::version::Version;
-use crate::watch::Error;
 
-/// The time between runs of a statement with untracked inputs.
+/// The time between runs of a statement with untracked inputs, unless it has an interval of its own.
 const UNTRACKED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long node counts and warnings may lag if the rows are unaffected.
@@ -28,6 +28,8 @@ pub(super) struct Feed {
     pub(super) is_slow: bool,
     /// When it must run again even if nothing else changes.
     due_at: Option<Instant>,
+    /// The end of its interval. It is `None` while a member waits for its first result.
+    not_before: Option<Instant>,
     latest: Option<Update>,
     /// The inputs of `latest`, until one of them changes.
     unchanged: Option<Inputs>,
@@ -46,7 +48,17 @@ pub(super) enum Phase {
 impl Feed {
     pub(super) fn new(key: Key, slot: Reservation) -> Self {
         let members = Vec::new();
-        Self { key, members, phase: Phase::Idle, is_slow: false, due_at: None, latest: None, unchanged: None, slot }
+        Self {
+            key,
+            members,
+            phase: Phase::Idle,
+            is_slow: false,
+            due_at: None,
+            not_before: None,
+            latest: None,
+            unchanged: None,
+            slot,
+        }
     }
 
     /// The user or address that opened it.
@@ -59,7 +71,26 @@ impl Feed {
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
-        self.due_at.is_some_and(|at| at <= now)
+        self.due_at.is_some_and(|at| at <= now) && self.not_before.is_none_or(|at| at <= now)
+    }
+
+    /// Starts the interval that follows a run. Returns its end, unless the feed has no interval.
+    pub(super) fn start_interval(&mut self, started_at: Instant) -> Option<Instant> {
+        self.not_before = self.key.interval().map(|interval| started_at + interval);
+        self.not_before
+    }
+
+    /// Shows in the process list whether the budget holds the feed back beyond its interval.
+    pub(super) fn end_interval(&mut self, now: Instant) {
+        let stage = if self.phase == Phase::Resting && self.is_due(now) { "throttled" } else { "following" };
+        for member in self.members.iter().filter(|member| !member.is_waiting()) {
+            member.handle().set_stage(stage);
+        }
+    }
+
+    fn run_at_once(&mut self, now: Instant) {
+        self.not_before = None;
+        self.run_by(now);
     }
 
     fn run_by(&mut self, at: Instant) {
@@ -105,7 +136,7 @@ impl Feed {
             member.offer(latest, now);
         }
         if member.is_waiting() {
-            self.run_by(now);
+            self.run_at_once(now);
         }
         self.members.push(member);
     }
@@ -126,7 +157,7 @@ impl Feed {
             _ => update.position,
         };
         self.due_at = if inputs.has_untracked {
-            Some(now + UNTRACKED_INTERVAL)
+            Some(self.not_before.unwrap_or(now + UNTRACKED_INTERVAL))
         } else {
             // A warning can depend on the clock.
             (!update.version.summary.footer.warnings.is_empty()).then_some(now + COVERAGE_DELAY)
@@ -136,12 +167,12 @@ impl Feed {
         self.observe(changes, ran_at, now);
         self.offer_where(position, now, &|member| is_new || member.is_waiting());
         if self.members.iter().any(Member::is_waiting) {
-            self.run_by(now);
+            self.run_at_once(now);
         }
     }
 
     pub(super) fn send_progress(&mut self, position: Position, now: Instant) {
-        self.offer_where(position, now, &|member| member.needs_progress(now));
+        self.offer_where(position, now, &|member| member.needs_progress(position.confirmed_at, now));
     }
 
     fn offer_where(&mut self, position: Position, now: Instant, is_owed: &dyn Fn(&Member) -> bool) {

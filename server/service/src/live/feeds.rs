@@ -1,6 +1,6 @@
 //! All feeds of a replica: assigns members to them, and decides which run next. The caller supplies states and the time.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use unum_catalog::State;
 use unum_proto::model::Query;
 use unum_sql::tables::tracking::Changes;
 
+use super::Error;
 use super::budget::Budget;
 use super::feed::{Feed, Phase};
 use super::mailbox::{Position, Update};
@@ -19,7 +20,6 @@ use super::run::{FeedId, Outcome, Run};
 use super::version::Retired;
 use crate::cpu_time::CpuMeter;
 use crate::query;
-use crate::watch::Error;
 
 /// A run is slow once it has used this much CPU time.
 const QUICK: Duration = Duration::from_millis(50);
@@ -50,6 +50,8 @@ pub(super) struct Feeds {
     queue: Queue,
     running: BTreeMap<FeedId, Running>,
     budget: Budget,
+    /// The ends of the intervals. Some of the feeds may have been removed since.
+    intervals: BTreeSet<(Instant, FeedId)>,
     retired: Retired,
     overdue_nodes: usize,
 }
@@ -96,6 +98,7 @@ impl Feeds {
             queue: Queue::default(),
             running: BTreeMap::new(),
             budget: Budget::new(confirmed_at),
+            intervals: BTreeSet::new(),
             retired: Retired::default(),
             overdue_nodes: 0,
         }
@@ -169,6 +172,15 @@ impl Feeds {
                 self.queue.add_if_due(id, feed, now);
             }
         }
+        while self.intervals.first().is_some_and(|(at, _)| *at <= now)
+            && let Some((_, id)) = self.intervals.pop_first()
+        {
+            if let Some(feed) = self.feeds.get_mut(&id) {
+                feed.end_interval(now);
+                self.queue.add_if_due(id, feed, now);
+            }
+        }
+
         while self.quick_runs(now).count() < QUICK_RUNS_MAX {
             let busy = self.busy_owners();
             let must_wait = |feed: &Feed| feed.is_slow && busy.contains(&feed.owner());
@@ -196,7 +208,8 @@ impl Feeds {
 
     /// When [`Self::next_run`] may have another run, if nothing else happens.
     pub(super) fn wake_at(&self, now: Instant) -> Option<Instant> {
-        self.quick_runs(now).chain(self.budget.next_release()).min()
+        let interval_end = self.intervals.first().map(|(at, _)| *at);
+        self.quick_runs(now).chain(self.budget.next_release()).chain(interval_end).min()
     }
 
     fn start(&mut self, id: FeedId, now: Instant) -> Option<Run> {
@@ -228,6 +241,7 @@ impl Feeds {
         let mut cost = running.cpu.total();
         feed.is_slow = running.is_slow(now);
         feed.phase = Phase::Resting;
+        self.intervals.extend(feed.start_interval(running.started_at).map(|end| (end, id)));
         let mut moved = Vec::new();
         match version {
             _ if inputs.audience > feed.key.audience => {

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use unum_common::fair_share::share;
 use unum_proto::model::ReplicaId;
 
-use crate::watch::Error;
+use super::Error;
 
 const FOLLOWERS_MAX: usize = 65_536;
 const FEEDS_MAX: usize = 8192;

@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 use unum_raft::{BarrierError, Group};
 use unum_sql::tables::tracking::Inputs;
 
+use super::BARRIER_TIMEOUT;
 use super::feeds::Feeds;
 use super::member::Member;
 use super::quota::Quotas;
 use super::run::Outcome;
 use crate::query::{self, QueryService};
-use crate::watch::BARRIER_TIMEOUT;
 
 /// The time between the read barriers that prove that the replica is current.
 const BARRIER_INTERVAL: Duration = Duration::from_secs(1);

@@ -13,9 +13,8 @@ use unum_sdk::multiset::{keys, nullable};
 
 use super::delta::{self, Delta};
 use super::encoding::{Content, Encoding, Form, Pieces, Summary};
-use super::inline_if_small;
 use super::quota::Reservation;
-use crate::watch::{Error, token};
+use super::{Error, inline_if_small, token};
 
 /// The limit on replaced versions that slow clients are still reading.
 const RETIRED_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -54,7 +53,7 @@ impl Version {
         let all = Delta::adding(concat_batches(&nullable(schema), batches)?);
         let rows = delta::take(&all.rows, &all.added)?;
         let keys = keys(&rows)?;
-        let hash = token::hash_in_order(&rows, &keys);
+        let hash = token::hash(&rows, &keys);
         let changes = match &previous {
             Some(previous) if previous.hash == hash && previous.reports(&summary) => return Ok(Arc::clone(previous)),
             Some(previous) if previous.rows.schema_ref() == rows.schema_ref() => {

@@ -1,27 +1,18 @@
-//! Why a watch ends.
-
-use std::time::Duration;
+//! Why a live query ends.
 
 use unum_proto::model::{Invalid, ReplicaId};
 
 use crate::query;
-use crate::query_registry::TooManyWatches;
 
-/// Why a watch did not start, or ended.
+/// Why a live query did not start, or ended.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// The request was rejected, a run failed, or the watch was killed.
+    /// The request was rejected, a run failed, or the query was killed.
     #[error(transparent)]
     Query(#[from] query::Error),
-    /// A limit on watches was reached. Another replica may accept the watch.
-    #[error(transparent)]
-    TooMany(#[from] TooManyWatches),
-    /// A column was added, removed, renamed or given another type.
+    /// A column of a watch was added, removed, renamed or given another type.
     #[error("the columns of the watched result changed; start a new watch")]
     SchemaChanged,
-    /// The client did not take a batch in time. It can resume.
-    #[error("the client did not read the watch for {} s; resume it", .0.as_secs())]
-    SlowClient(Duration),
     /// A limit on live queries was reached. Another replica may accept the follower.
     #[error(
         "replica {replica} has reached its limit of {limit}; follow fewer or smaller queries, or use another replica"

@@ -9,13 +9,12 @@ use unum_proto::model::Query;
 use unum_sql::tables::tracking::{Audience, Inputs, Trace};
 
 use super::encoding::Summary;
-use super::inline_if_small;
 use super::quota::Quota;
 use super::version::Version;
+use super::{Error, inline_if_small, result};
 use crate::auth::principal::Requester;
 use crate::cpu_time::CpuMeter;
 use crate::query::{self, QueryService};
-use crate::watch::{Error, result};
 
 pub(super) type FeedId = u64;
 

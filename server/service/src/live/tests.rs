@@ -18,7 +18,6 @@ use super::run::Run;
 use super::version::Retired;
 use super::*;
 use crate::cpu_time::CpuMeter;
-use crate::watch::result;
 
 /// Writes a piece for each row, and then the form.
 static PLAIN: Encoding = Encoding {
@@ -27,6 +26,7 @@ static PLAIN: Encoding = Encoding {
         content.delta.changes().try_for_each(|_| pieces.push(b"row"))?;
         Ok(format!("{:?}", content.form).into_bytes())
     },
+    open: None,
     finish: |start, _| start.to_vec(),
 };
 
@@ -98,10 +98,14 @@ impl Rig {
     }
 
     fn join_from(&mut self, host: &str, sql: &str) -> Arc<Mailbox> {
+        self.join_with(host, sql, None)
+    }
+
+    fn join_with(&mut self, host: &str, sql: &str, interval: Option<Interval>) -> Arc<Mailbox> {
         let (query, mut requester) = request(sql);
         requester.host = host.to_owned();
-        let listed = self.queries.list_follower(&query, &requester);
-        let member = Member::new(query, requester, listed, &self.quotas).unwrap();
+        let listed = self.queries.list_follower(&query, &requester, interval.is_some());
+        let member = Member::new(query, requester, interval, listed, &self.quotas).unwrap();
         let mailbox = member.mailbox();
         self.feeds.join(member, self.now);
         mailbox
@@ -123,7 +127,9 @@ impl Rig {
                 self.finish(run).await;
                 runs += 1;
             }
-            let Some(wake_at) = self.feeds.wake_at(self.now) else { return runs };
+            // Wait for the budget, but not for the intervals of watches.
+            let is_soon = |at: &Instant| *at < self.now + Duration::from_secs(1);
+            let Some(wake_at) = self.feeds.wake_at(self.now).filter(is_soon) else { return runs };
             self.now = wake_at;
         }
     }
@@ -252,6 +258,46 @@ async fn untracked_inputs_keep_a_timer_and_a_connection_id_is_not_shared() {
     assert_ne!(take(&own[0]).unwrap().version.hash, take(&own[1]).unwrap().version.hash);
     assert_eq!(rig.runs_after(900).await, 0);
     assert_eq!(rig.runs_after(100).await, 4);
+}
+
+#[tokio::test]
+async fn watch_runs_once_per_interval_and_only_after_a_change_but_at_once_for_a_new_member() {
+    let mut rig = Rig::new().await;
+    let (sql, interval) = ("SELECT port FROM cluster_a", Interval::from_ms(Some(5000)).ok());
+    rig.push(1, table("a", &[("web", 1, 0.0)]));
+    let (watcher, follower) = (rig.join_with("h", sql, interval), rig.join(sql));
+    assert_eq!(rig.runs_after(0).await, 2, "another interval is another feed");
+    let first = take(&watcher).unwrap().version.hash;
+    drop(follower);
+
+    rig.push(1, table("a", &[("web", 2, 0.0)]));
+    assert_eq!(rig.runs_after(2000).await, 0);
+    rig.push(1, table("a", &[("web", 3, 0.0)]));
+    assert_eq!(rig.runs_after(3000).await, 1);
+    assert_ne!(take(&watcher).unwrap().version.hash, first);
+    assert_eq!(rig.runs_after(6000).await, 0);
+
+    rig.push(1, table("a", &[("web", 4, 0.0)]));
+    assert_eq!(rig.runs_after(0).await, 1);
+    rig.push(1, table("a", &[("web", 5, 0.0)]));
+    let later = rig.join_with("h", sql, interval);
+    assert_eq!(rig.runs_after(0).await, 1);
+    assert_eq!(take(&later).unwrap().position.revision, rig.state.revision);
+}
+
+#[tokio::test]
+async fn idle_watch_gets_progress_only_after_a_read_barrier() {
+    let mut rig = Rig::new().await;
+    let watcher = rig.join_with("h", "SELECT 1", Interval::from_ms(Some(1000)).ok());
+    rig.now += Duration::from_millis(100);
+    rig.runs_after(0).await;
+    take(&watcher).unwrap();
+
+    rig.runs_after(2000).await;
+    assert!(take(&watcher).is_none());
+    rig.feeds.confirm(rig.now);
+    rig.runs_after(0).await;
+    assert!(take(&watcher).is_some());
 }
 
 #[tokio::test]

@@ -4,10 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use arrow::array::RecordBatch;
-use arrow::error::ArrowError;
 use arrow::row::Rows;
 use unum_proto::model::{ClusterId, Invalid, Query};
-use unum_sdk::multiset::Multiset;
 use xxhash_rust::xxh3::Xxh3Default;
 
 /// Identifies the result that a client holds.
@@ -30,35 +28,15 @@ impl ResumeToken {
     }
 }
 
-fn hash_columns(rows: &RecordBatch) -> Xxh3Default {
+/// Hashes a result's columns, its rows and their order. The hash may differ between versions, which only costs a snapshot.
+pub(super) fn hash(rows: &RecordBatch, keys: &Rows) -> u128 {
     let mut hasher = Xxh3Default::new();
     for field in rows.schema_ref().fields() {
         hasher.update(format!("{:?} {:?},", field.name(), field.data_type()).as_bytes());
     }
-    hasher
-}
-
-/// Like [`hash`], but the order of the rows counts.
-pub(super) fn hash_in_order(rows: &RecordBatch, keys: &Rows) -> u128 {
-    let mut hasher = hash_columns(rows);
+    // Keys are self-delimiting.
     keys.iter().for_each(|key| hasher.update(key.data()));
     hasher.digest128()
-}
-
-/// Hashes a result's columns and rows, regardless of row order.
-///
-/// The hash may differ between versions, which only costs a snapshot.
-pub(super) fn hash(result: &Multiset) -> Result<u128, ArrowError> {
-    let mut hasher = hash_columns(result.rows());
-    let keys = result.keys()?;
-    let mut rows: Vec<_> = keys.iter().zip(result.counts()).collect();
-    rows.sort_unstable();
-    for (key, count) in rows {
-        // Keys are self-delimiting.
-        hasher.update(key.data());
-        hasher.update(&count.to_le_bytes());
-    }
-    Ok(hasher.digest128())
 }
 
 impl fmt::Display for ResumeToken {
@@ -111,15 +89,15 @@ mod tests {
     }
 
     #[test]
-    fn result_hash_ignores_row_order_but_no_other_difference() {
+    fn result_hash_covers_the_columns_the_rows_and_their_order() {
         let of = |column: &str, values: &[&str]| {
             let array: ArrayRef = Arc::new(StringArray::from(values.to_vec()));
             let batch = RecordBatch::try_from_iter([(column, array)]).unwrap();
-            hash(&Multiset::new(&batch.schema(), &[batch], &vec![1; values.len()]).unwrap()).unwrap()
+            hash(&batch, &unum_sdk::multiset::keys(&batch).unwrap())
         };
         let expected = of("a", &["x", "y", "x"]);
-        assert_eq!(of("a", &["y", "x", "x"]), expected);
-        for other in [of("b", &["x", "y", "x"]), of("a", &["x", "y"]), of("a", &["x", "y", "y"]), of("a", &[])] {
+        assert_eq!(of("a", &["x", "y", "x"]), expected);
+        for other in [of("b", &["x", "y", "x"]), of("a", &["x", "y"]), of("a", &["y", "x", "x"]), of("a", &[])] {
             assert_ne!(other, expected);
         }
     }

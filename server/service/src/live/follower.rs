@@ -2,13 +2,14 @@
 
 use std::sync::{Arc, Weak};
 
+use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use unum_proto::model::{ClusterId, ResultHeader};
 
 use super::encoding::{BatchEnd, Encoding, Form};
 use super::mailbox::{Mailbox, Position, Update};
 use super::version::Version;
-use crate::watch::{Error, ResumeToken};
+use super::{Error, ResumeToken};
 
 /// Dropping it ends the live query. It must not be used after an error or a cancelled call.
 #[derive(Debug)]
@@ -18,7 +19,16 @@ pub struct Follower {
     /// The hash of the client's result.
     held: Option<u128>,
     encoding: &'static Encoding,
+    columns: Columns,
     sending: Option<Sending>,
+}
+
+/// The columns that a result may have.
+#[derive(Debug)]
+enum Columns {
+    Any,
+    /// Those of the first result.
+    Fixed(Option<SchemaRef>),
 }
 
 /// A batch that is partly sent.
@@ -37,7 +47,18 @@ impl Follower {
         held: Option<u128>,
         encoding: &'static Encoding,
     ) -> Self {
-        Self { mailbox, cluster, held, encoding, sending: None }
+        Self { mailbox, cluster, held, encoding, columns: Columns::Any, sending: None }
+    }
+
+    /// Makes it end if a later result has other columns than the first.
+    pub(super) fn with_fixed_columns(self) -> Self {
+        Self { columns: Columns::Fixed(None), ..self }
+    }
+
+    fn check_columns(&mut self, schema: &SchemaRef) -> Result<(), Error> {
+        let Columns::Fixed(first) = &mut self.columns else { return Ok(()) };
+        let first = first.get_or_insert_with(|| Arc::clone(schema));
+        if first == schema { Ok(()) } else { Err(Error::SchemaChanged) }
     }
 
     /// Whether the next piece starts a batch.
@@ -50,6 +71,7 @@ impl Follower {
             Some(sending) => sending,
             None => {
                 let Update { version, position } = self.mailbox.take().await?;
+                self.check_columns(version.rows.schema_ref())?;
                 Sending {
                     version: Arc::downgrade(&version),
                     position,
@@ -69,10 +91,10 @@ impl Follower {
         let batch = version.batch(self.encoding, sending.form);
         drop(version);
         let batch = batch.await?;
-        if let Some(piece) = batch.pieces.list.get(sending.next_piece) {
+        if let Some(piece) = batch.pieces.get(sending.next_piece, self.encoding, &end) {
             sending.next_piece += 1;
             self.sending = Some(sending);
-            return Ok(piece.clone());
+            return Ok(piece);
         }
         self.held = Some(end.token.hash);
         Ok((self.encoding.finish)(&batch.start_of_last, &end).into())

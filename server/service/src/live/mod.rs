@@ -1,4 +1,5 @@
-//! Live queries: watches that share their runs, and run only when their inputs change.
+//! Live queries: streams of a SELECT's result, which share their runs, and run only when their inputs change. A watch is
+//! a live query with a shortest interval.
 //!
 //! The followers of equal statements with equal privileges are the members of one `feed`. One task, the `hub`, owns all
 //! feeds. It compares successive states, starts the runs that are due, and leaves each new `version` in the members'
@@ -9,19 +10,24 @@
 mod budget;
 mod delta;
 mod encoding;
+mod error;
 mod feed;
 mod feeds;
 mod follower;
 mod hub;
+mod interval;
 mod mailbox;
 mod member;
 mod quota;
+mod result;
 mod run;
 #[cfg(test)]
 mod tests;
+mod token;
 mod version;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
@@ -31,16 +37,34 @@ use unum_proto::model::Query;
 use unum_sql::watch::select_digest;
 
 pub use self::encoding::{BatchEnd, Content, Encoding, Form, PIECE_BYTES, Pieces};
+pub use self::error::Error;
 pub use self::follower::Follower;
+pub use self::interval::Interval;
 use self::member::Member;
 pub use self::member::NEXT_BATCH_WITHIN;
 use self::quota::Quotas;
-use super::{BARRIER_TIMEOUT, Error, ResumeToken, off_runtime};
+pub use self::token::ResumeToken;
 use crate::auth::principal::Requester;
 use crate::query::{self, QueryService};
 
 /// The most input that is tokenized, compared or encoded on a thread that serves requests.
 const INLINE_BYTES_MAX: usize = 4096;
+
+/// How long a live query waits for a quorum. This is longer than an election, yet short enough for the client to leave an
+/// isolated replica soon.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What a client asks for.
+#[derive(Debug)]
+pub struct Request {
+    /// Its timeout applies to each run, and its consistency level is ignored.
+    pub query: Query,
+    pub requester: Requester,
+    /// The token of the last batch that the client applied.
+    pub resume: Option<ResumeToken>,
+    /// Makes it a watch, which also ends if its columns change.
+    pub interval: Option<Interval>,
+}
 
 /// A replica's live queries. Clones share them.
 #[derive(Debug, Clone)]
@@ -64,19 +88,14 @@ impl LiveQueries {
     }
 
     /// Lists a follower in the process list and passes its read barrier, without waiting for the first result.
-    pub async fn follow(
-        &self,
-        mut query: Query,
-        requester: Requester,
-        resume: Option<ResumeToken>,
-        encoding: &'static Encoding,
-    ) -> Result<Follower, Error> {
+    pub async fn follow(&self, request: Request, encoding: &'static Encoding) -> Result<Follower, Error> {
+        let Request { mut query, requester, resume, interval } = request;
         let group = self.queries.group();
         if let Some(token) = &resume {
             token.apply_to(&mut query, group.cluster_id())?;
         }
-        let listed = self.queries.list_follower(&query, &requester);
-        let member = Member::new(query, requester, listed, &self.quotas)?;
+        let listed = self.queries.list_follower(&query, &requester, interval.is_some());
+        let member = Member::new(query, requester, interval, listed, &self.quotas)?;
         let sql = member.query.sql.clone();
         let digest = inline_if_small(sql.len(), move || Ok(select_digest(&sql)?)).await?;
         member.handle().set_text(&member.query.sql, digest.into());
@@ -88,6 +107,7 @@ impl LiveQueries {
             return Err(query::Error::unknown_revision(member.query.min_revision, newest).into());
         }
         let follower = Follower::new(member.mailbox(), group.cluster_id(), resume.map(|token| token.hash), encoding);
+        let follower = if interval.is_some() { follower.with_fixed_columns() } else { follower };
         self.joining.send(member).map_err(|_| query::Error::Stopping { replica: group.replica() })?;
         Ok(follower)
     }
@@ -97,5 +117,8 @@ async fn inline_if_small<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
-    if bytes <= INLINE_BYTES_MAX { work() } else { off_runtime(work).await }
+    if bytes <= INLINE_BYTES_MAX {
+        return work();
+    }
+    tokio::task::spawn_blocking(work).await.map_err(|error| unum_sql::Error::Internal(error.to_string()))?
 }

@@ -6,8 +6,8 @@ use std::task::{Poll, Waker};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::Error;
 use super::version::Version;
-use crate::watch::Error;
 
 /// How current a state or a result is.
 #[derive(Debug, Clone, Copy)]
