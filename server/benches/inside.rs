@@ -20,9 +20,7 @@ use unum_common::tunable::Tunable;
 use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, Row, SqlSession, TableSnapshot, Value};
 use unum_raft::{ReadBarrier, RoundError, RoundSource};
 use unum_sdk::Table;
-use unum_sql::{
-    Action, AlarmRow, Engine, Limits, Live, QueryMemory, ReadContext, Reader, ReplicaRow, Request, Rows, SYSTEM_TABLES,
-};
+use unum_sql::{Action, AlarmRow, Engine, Limits, Live, QueryMemory, ReadContext, Reader, ReplicaRow, Request, Rows};
 use unum_storage::{Batch, Durability, MemoryEngine, SledEngine, Store, Tree};
 
 const NODES: u64 = 10_000;
@@ -116,7 +114,7 @@ fn sql(c: &mut Criterion) {
     let state = Arc::new(full());
     let session = SqlSession::default();
     let view = Arc::new(ReadContext {
-        system_tables: SYSTEM_TABLES,
+        application: &unum_databases::Databases,
         state,
         own: NodeKey::parse("unum", "unum_1").unwrap(),
         live: Arc::new(Alone),

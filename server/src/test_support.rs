@@ -79,8 +79,15 @@ impl InMemoryReplica {
         let logs = (QueryRegistry::new(1.into(), options.tunables.query_log.clone()), audit.clone());
         let own =
             LocalReplica { node: options.own_node(), would_take, go_together, limits: options.tunables.limits.clone() };
-        let query =
-            QueryService::new(group.clone(), own, options.tunables.sql.clone(), logs, threads.clone(), history.clone());
+        let query = QueryService::new(
+            group.clone(),
+            own,
+            options.tunables.sql.clone(),
+            logs,
+            threads.clone(),
+            history.clone(),
+            &unum_databases::Databases,
+        );
         tokio::spawn(query.oversee());
         let log_ins = LogInService::new(group.clone(), audit.clone(), None);
         let enrolments = Arc::new(EnrolmentService::new(group.clone(), audit.clone(), None));

@@ -38,7 +38,7 @@ pub use self::model::{Diagnosis, Report};
 pub use self::nodes::Nodes;
 pub use self::render::{Format, RenderError, render};
 pub use self::request::{Reference, Request};
-pub use self::sql::{Cell, Failure, Record, Rows, Sql};
+pub use self::sql::{Cell, Failure, Record, Rows, Sql, records_of};
 pub use self::time::{TimeError, Timestamp, When};
 
 /// The maximum number of findings and changes on the first page.

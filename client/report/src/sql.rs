@@ -1,9 +1,13 @@
 //! The interface through which the report runs SQL, and its implementation for the SDK's client.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use arrow::array::RecordBatch;
 use async_trait::async_trait;
 use serde::Serialize;
+use unum_proto::model::{ReplicaId, ResultFooter, ResultHeader};
+use unum_sdk::QueryResult;
 use unum_sdk::{Client, Diagnostic, Error, ErrorCode, Found, FromValue, ValueRef};
 
 use crate::Timestamp;
@@ -181,6 +185,20 @@ pub(crate) fn quote(text: &str) -> String {
 /// Comma-separated string literals.
 pub(crate) fn quote_all<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
     texts.into_iter().map(quote).collect::<Vec<_>>().join(", ")
+}
+
+/// Converts rows through the SDK, so that their values equal those of `unum report`.
+pub fn records_of(batch: RecordBatch) -> Result<Vec<Record>, String> {
+    let header = ResultHeader { revision: 0, replica: ReplicaId::from(0), nodes_up: 0, nodes_total: 0 };
+    let footer = ResultFooter { rows: 0, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
+    let result = QueryResult::from_batch(header, footer, batch);
+    let mut records = Vec::new();
+    for row in result.rows() {
+        let names = result.schema.fields().iter().map(|field| field.name());
+        let cells: Result<_, _> = names.map(|name| row.get(name).map(|cell| (name.clone(), cell))).collect();
+        records.push(Record(cells.map_err(|error| error.to_string())?));
+    }
+    Ok(records)
 }
 
 #[cfg(test)]

@@ -4,6 +4,9 @@ use super::PublishedTable;
 use crate::model::DataType::{Bool, Float64, Text, Timestamp, UInt64};
 use crate::model::TableSchema;
 
+/// The kinds of sources that can run collectors.
+pub const SOURCE_KINDS: [&str; 2] = ["mysql", "postgres"];
+
 /// Starts the comment of a result's first column. Part of the data format.
 const COMMENT_PREFIX: &str = "Result of collector definition ";
 
@@ -15,6 +18,8 @@ pub const CAPABILITY: &str = "collectors";
 pub const RUNS: PublishedTable = PublishedTable {
     name: "collector_runs",
     comment: "The last run of each collector",
+    key: Some(&["collector"]),
+    counters: None,
     columns: &[
         ("collector", Text, "Collector name"),
         ("definition_id", UInt64, "Revision that created the definition"),

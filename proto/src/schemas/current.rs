@@ -64,6 +64,8 @@ pub const STATEMENTS_SUMMARY: PublishedTable = extended!(
 const LEVEL_1_CONFIG: PublishedTable = PublishedTable {
     name: CONFIG_TABLE,
     comment: "Settings of a database or any other configurable node",
+    key: Some(&["key"]),
+    counters: None,
     columns: CONFIG_COLUMNS,
 };
 
@@ -105,6 +107,8 @@ pub const SOURCES: PublishedTable = extended!(
 pub const SOURCE_COSTS: PublishedTable = PublishedTable {
     name: "source_costs",
     comment: "Time that each collector of a database source takes on the server, and how often it runs",
+    key: None,
+    counters: None,
     columns: &[
         ("source", Text, "Source name, as in sources"),
         ("collector", Text, "Table that the collector reads, or sampler, connection or login"),
@@ -120,6 +124,8 @@ pub const SOURCE_COSTS: PublishedTable = PublishedTable {
 pub const SOURCE_PROBLEMS: PublishedTable = PublishedTable {
     name: "source_problems",
     comment: "Data that sources cannot provide; one row per problem",
+    key: None,
+    counters: None,
     columns: &[
         ("source", Text, "Source name, as in sources"),
         ("table_name", Text, "Affected table; NULL if the whole source fails"),
@@ -135,6 +141,8 @@ pub const SOURCE_PROBLEMS: PublishedTable = PublishedTable {
 pub const MEMORY_CONSUMERS: PublishedTable = PublishedTable {
     name: "memory_consumers",
     comment: "The 50 largest consumers of a process's heap, and the sum of the others",
+    key: Some(&["consumer"]),
+    counters: None,
     columns: &[
         ("consumer", Text, "Allocating function (Go), memory instrument (MySQL, MariaDB), or (other)"),
         ("bytes", Int64, "Memory in use in bytes; in Go, an estimate"),
@@ -146,6 +154,8 @@ pub const MEMORY_CONSUMERS: PublishedTable = PublishedTable {
 pub const TABLE_DEFINITIONS: PublishedTable = PublishedTable {
     name: "table_definitions",
     comment: "Columns, indexes, constraints and triggers; one row per table",
+    key: Some(&["schema_name", "table_name"]),
+    counters: None,
     columns: &[
         ("schema_name", Text, "Schema; in PostgreSQL, always database.schema"),
         ("table_name", Text, "Table name"),

@@ -1,5 +1,6 @@
 //! Schemas of the tables that explain an incident: activity, errors, log messages, events, topology and plans.
 
+use super::counters::{Counters, Origin};
 use crate::model::DataType::{Bool, Float64, Text, Timestamp, UInt64};
 use crate::schemas::PublishedTable;
 
@@ -11,6 +12,17 @@ pub const RESTRICTED: &[PublishedTable] = &[SESSION_ACTIVITY, ERRORS, LOG, EVENT
 pub const SESSION_ACTIVITY: PublishedTable = PublishedTable {
     name: "session_activity",
     comment: "Database time by statement, user, application, client and wait, from the samples of session_samples",
+    key: Some(&["schema_name", "digest", "user", "application", "client", "wait_class", "wait_event"]),
+    counters: Some(&Counters {
+        columns: &["samples", "db_time_s"],
+        descriptions: &["digest_text"],
+        node_labels: &["wait_class"],
+        drops_idle_rows: true,
+        can_shrink: true,
+        timing: Some(("db_time_s", "samples")),
+        origin: Origin::Sampling,
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("schema_name", Text, "Default schema"),
         ("digest", Text, "Digest of the running statement; NULL if unknown or if the table is full"),
@@ -30,6 +42,13 @@ pub const SESSION_ACTIVITY: PublishedTable = PublishedTable {
 pub const ERRORS: PublishedTable = PublishedTable {
     name: "database_errors",
     comment: "Cumulative errors by code and, where the database reports them, by user and statement",
+    key: Some(&["code", "schema_name", "user", "digest"]),
+    counters: Some(&Counters {
+        columns: &["error_count"],
+        descriptions: &["error_name", "digest_text", "message"],
+        drops_idle_rows: true,
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("code", Text, "Error number, SQLSTATE or error prefix"),
         ("schema_name", Text, "Default schema"),
@@ -48,6 +67,8 @@ pub const ERRORS: PublishedTable = PublishedTable {
 pub const LOG: PublishedTable = PublishedTable {
     name: "database_log",
     comment: "Recent messages of the database's log",
+    key: None,
+    counters: None,
     columns: &[
         ("time", Timestamp, "Time of the first occurrence"),
         ("severity", Text, "One of info, warning, error or fatal"),
@@ -68,6 +89,8 @@ pub const LOG: PublishedTable = PublishedTable {
 pub const EVENTS: PublishedTable = PublishedTable {
     name: "database_events",
     comment: "Recent events that agents detected or users recorded",
+    key: None,
+    counters: None,
     columns: &[
         ("time", Timestamp, "Start time"),
         (
@@ -92,6 +115,8 @@ pub const EVENTS: PublishedTable = PublishedTable {
 pub const TOPOLOGY: PublishedTable = PublishedTable {
     name: "replication_topology",
     comment: "Each server's identity and role, with one row per replication link, or one row if it has none",
+    key: Some(&["direction", "channel", "peer_id", "peer_host", "peer_port"]),
+    counters: None,
     columns: &[
         ("server_id", Text, "ID of this server, if the engine has one"),
         ("group_id", Text, "ID shared by the servers that replicate the same data (PostgreSQL, Redis)"),
@@ -114,6 +139,8 @@ pub const TOPOLOGY: PublishedTable = PublishedTable {
 pub const PLANS: PublishedTable = PublishedTable {
     name: "statement_plans",
     comment: "Execution plans without literals, one row per statement and plan; requires plans = true",
+    key: Some(&["schema_name", "digest", "plan_digest"]),
+    counters: None,
     columns: &[
         ("schema_name", Text, "Default schema"),
         ("digest", Text, "Digest of the statement"),

@@ -6,6 +6,8 @@
 mod built_in;
 #[doc(hidden)]
 pub mod collectors;
+#[doc(hidden)]
+pub mod counters;
 pub mod current;
 #[cfg(feature = "full")]
 #[doc(hidden)]
@@ -20,6 +22,7 @@ pub mod statements_summary;
 pub mod workload;
 
 pub use self::built_in::is_built_in;
+use self::counters::{Counters, Layout, Origin};
 use crate::model::DataType;
 
 /// A built-in table. Its schema is defined in code, and all publishers must conform to it.
@@ -29,6 +32,11 @@ pub struct PublishedTable {
     pub name: &'static str,
     /// A description of the table.
     pub comment: &'static str,
+    /// The columns that identify a row within one node, if any do. Empty if each node has one row. History files pair
+    /// the rows of successive samples by it.
+    pub key: Option<&'static [&'static str]>,
+    /// Its cumulative counters, which `totals()` and `rates()` read.
+    pub counters: Option<&'static Counters>,
     /// The name, type and description (including the unit) of each column.
     pub columns: &'static [(&'static str, DataType, &'static str)],
 }
@@ -36,10 +44,23 @@ pub struct PublishedTable {
 /// Names of the tables that an agent publishes about its host. Their columns are defined with their collectors.
 pub const HOST_TABLES: [&str; 5] = ["node_info", "hardware", "load", "systeminfo", "processes"];
 
+/// The key of `hardware` and `load`.
+pub const DEVICE_KEY: &[&str] = &["device_type", "device_name", "name"];
+
+/// The key of `systeminfo`.
+pub const SYSTEM_KEY: &[&str] = &["system_type", "system_name", "name"];
+
 /// The server's counters.
 pub const STATUS: PublishedTable = PublishedTable {
     name: "status",
     comment: "Database status variables and counters",
+    key: Some(&["name"]),
+    counters: Some(&Counters {
+        columns: &["number"],
+        descriptions: &["metric", "kind", "unit", "schema_name"],
+        layout: Layout::Variables,
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("name", DataType::Text, "Variable name reported by the database"),
         ("value", DataType::Text, "Value as text"),
@@ -52,6 +73,8 @@ pub const STATUS: PublishedTable = PublishedTable {
 pub const REPLICATION: PublishedTable = PublishedTable {
     name: "replication",
     comment: "Replication connections and their lag",
+    key: Some(&["role", "channel", "peer"]),
+    counters: None,
     columns: &[
         (
             "role",
@@ -73,6 +96,8 @@ pub const REPLICATION: PublishedTable = PublishedTable {
 pub const TRANSACTIONS: PublishedTable = PublishedTable {
     name: "transactions",
     comment: "Open transactions",
+    key: None,
+    counters: None,
     columns: &[
         ("id", DataType::Text, "Transaction ID"),
         ("session_id", DataType::UInt64, "Session ID; matches processlist.id"),
@@ -92,6 +117,8 @@ pub const TRANSACTIONS: PublishedTable = PublishedTable {
 pub const LOCK_WAITS: PublishedTable = PublishedTable {
     name: "lock_waits",
     comment: "Sessions waiting for locks, and the sessions blocking them",
+    key: None,
+    counters: None,
     columns: &[
         ("waiting_id", DataType::UInt64, "ID of the waiting session"),
         ("blocking_id", DataType::UInt64, "ID of the blocking session"),
@@ -108,6 +135,8 @@ pub const LOCK_WAITS: PublishedTable = PublishedTable {
 pub const TABLE_SIZES: PublishedTable = PublishedTable {
     name: "table_sizes",
     comment: "Largest tables, with sizes estimated by the database",
+    key: Some(&["schema_name", "table_name"]),
+    counters: None,
     columns: &[
         ("schema_name", DataType::Text, "Schema name"),
         ("table_name", DataType::Text, "Table name"),
@@ -123,6 +152,8 @@ pub const TABLE_SIZES: PublishedTable = PublishedTable {
 pub const MEMORY_USAGE: PublishedTable = PublishedTable {
     name: "memory_usage",
     comment: "TiDB memory usage and memory control activity",
+    key: Some(&[]),
+    counters: None,
     columns: &[
         ("memory_total", DataType::Int64, "Host memory in bytes"),
         ("memory_limit", DataType::Int64, "Memory limit in bytes"),
@@ -142,6 +173,8 @@ pub const MEMORY_USAGE: PublishedTable = PublishedTable {
 pub const TIDB_TRX: PublishedTable = PublishedTable {
     name: "tidb_trx",
     comment: "Open TiDB transactions, with TiDB's native columns",
+    key: None,
+    counters: None,
     columns: &[
         ("id", DataType::UInt64, "Transaction ID (start timestamp)"),
         ("start_time", DataType::Timestamp, "Transaction start time"),
@@ -164,6 +197,8 @@ pub const TIDB_TRX: PublishedTable = PublishedTable {
 pub const DEADLOCKS: PublishedTable = PublishedTable {
     name: "deadlocks",
     comment: "Recent TiDB deadlocks; one row per transaction involved",
+    key: None,
+    counters: None,
     columns: &[
         ("deadlock_id", DataType::Int64, "Deadlock ID"),
         ("occur_time", DataType::Timestamp, "Time the deadlock was detected"),
@@ -181,6 +216,14 @@ pub const DEADLOCKS: PublishedTable = PublishedTable {
 pub const METRICS: PublishedTable = PublishedTable {
     name: "metrics",
     comment: "Samples scraped from a Prometheus endpoint",
+    key: Some(&["name", "labels"]),
+    counters: Some(&Counters {
+        columns: &["value"],
+        descriptions: &["type"],
+        layout: Layout::Prometheus,
+        origin: Origin::Endpoint,
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("name", DataType::Text, "Metric name"),
         ("labels", DataType::Text, "Labels as JSON"),
@@ -193,6 +236,8 @@ pub const METRICS: PublishedTable = PublishedTable {
 pub const PD_HEALTH: PublishedTable = PublishedTable {
     name: "pd_health",
     comment: "PD member health as seen by this member; available without a PD leader",
+    key: None,
+    counters: None,
     columns: &[
         ("name", DataType::Text, "Member name"),
         ("member_id", DataType::UInt64, "Member ID"),
@@ -205,6 +250,8 @@ pub const PD_HEALTH: PublishedTable = PublishedTable {
 pub const PD_MEMBERS: PublishedTable = PublishedTable {
     name: "pd_members",
     comment: "PD members, as reported by the PD leader",
+    key: None,
+    counters: None,
     columns: &[
         ("name", DataType::Text, "Member name"),
         ("member_id", DataType::UInt64, "Member ID"),
@@ -224,6 +271,8 @@ pub const PD_MEMBERS: PublishedTable = PublishedTable {
 pub const PD_STORES: PublishedTable = PublishedTable {
     name: "pd_stores",
     comment: "TiKV and TiFlash stores, as reported by the PD leader",
+    key: None,
+    counters: None,
     columns: &[
         ("store_id", DataType::UInt64, "Store ID"),
         ("address", DataType::Text, "Store address"),
@@ -251,6 +300,8 @@ pub const PD_STORES: PublishedTable = PublishedTable {
 pub const PD_SCHEDULERS: PublishedTable = PublishedTable {
     name: "pd_schedulers",
     comment: "Region and leader schedulers, as reported by the PD leader",
+    key: None,
+    counters: None,
     columns: &[
         ("name", DataType::Text, "Scheduler name"),
         ("is_paused", DataType::Bool, "Whether the scheduler is paused"),
@@ -263,6 +314,8 @@ pub const PD_SCHEDULERS: PublishedTable = PublishedTable {
 pub const PD_HOT_STORES: PublishedTable = PublishedTable {
     name: "pd_hot_stores",
     comment: "Read and write load per store, as reported by the PD leader",
+    key: None,
+    counters: None,
     columns: &[
         ("store_id", DataType::UInt64, "Store ID"),
         ("bytes_read_per_second", DataType::Float64, "Bytes read per second"),
@@ -280,6 +333,8 @@ pub const PD_HOT_STORES: PublishedTable = PublishedTable {
 pub const PD_REGION_STATS: PublishedTable = PublishedTable {
     name: "pd_region_stats",
     comment: "Region counts and sizes per store, as reported by the PD leader",
+    key: None,
+    counters: None,
     columns: &[
         ("store_id", DataType::UInt64, "Store ID; NULL for the total over all regions"),
         ("leader_count", DataType::UInt64, "Number of region leaders"),
@@ -297,6 +352,8 @@ pub const PD_REGION_STATS: PublishedTable = PublishedTable {
 pub const SOURCES: PublishedTable = PublishedTable {
     name: "sources",
     comment: "Status of the sources that agents poll",
+    key: Some(&["source"]),
+    counters: None,
     columns: &[
         ("source", DataType::Text, "Source name: the kind, numbered if the node has several sources of that kind"),
         ("kind", DataType::Text, "Source kind: mysql, postgres, redis, tidb, pd, tikv, prometheus, command or file"),

@@ -9,6 +9,8 @@ use crate::schemas::PublishedTable;
 pub const TABLE: PublishedTable = PublishedTable {
     name: "processlist",
     comment: "Sessions and their current activity",
+    key: None,
+    counters: None,
     columns: &[
         ("id", DataType::UInt64, "Session or query ID, as used by KILL"),
         ("user", DataType::Text, "User name"),

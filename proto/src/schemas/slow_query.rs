@@ -9,6 +9,8 @@ use crate::schemas::PublishedTable;
 pub const TABLE: PublishedTable = PublishedTable {
     name: "slow_query",
     comment: "Slow query log",
+    key: None,
+    counters: None,
     columns: &[
         (
             "time",

@@ -2,6 +2,7 @@
 //!
 //! Columns common to all databases come first, followed by TiDB-specific ones.
 
+use super::counters::{Counters, Layout};
 use crate::model::DataType;
 use crate::schemas::PublishedTable;
 
@@ -9,6 +10,25 @@ use crate::schemas::PublishedTable;
 pub const TABLE: PublishedTable = PublishedTable {
     name: "statements_summary",
     comment: "Execution counts, latency and resource usage per statement digest",
+    key: Some(&[
+        "schema_name",
+        "digest",
+        "is_top_level",
+        "sample_user",
+        "summary_begin_time",
+        "plan_digest",
+        "prev_sample_text",
+        "resource_group",
+    ]),
+    counters: Some(&Counters {
+        columns: &["exec_count", "plan_cache_hits", "sum_*"],
+        descriptions: &["digest_text", "stmt_type", "is_monitoring"],
+        unstable_key: &["summary_begin_time", "prev_sample_text"],
+        node_labels: &["is_top_level", "is_monitoring"],
+        timing: Some(("sum_latency", "exec_count")),
+        layout: Layout::Statements,
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("summary_begin_time", DataType::Timestamp, "Start of the first summary window that the totals cover"),
         ("summary_end_time", DataType::Timestamp, "End of the summary window"),

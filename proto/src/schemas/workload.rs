@@ -2,6 +2,7 @@
 //!
 //! None of them may contain statement text, because reading them does not require the PROCESS privilege.
 
+use super::counters::{Counters, Origin};
 use crate::model::DataType::{Bool, Float64, Int64, Text, Timestamp, UInt64};
 use crate::schemas::PublishedTable;
 
@@ -9,6 +10,16 @@ use crate::schemas::PublishedTable;
 pub const SESSION_SAMPLES: PublishedTable = PublishedTable {
     name: "session_samples",
     comment: "Database time by digest and wait, estimated by sampling active sessions every second (TiDB: every two)",
+    key: Some(&["schema_name", "digest", "wait_class", "wait_event"]),
+    counters: Some(&Counters {
+        columns: &["samples", "db_time_s"],
+        node_labels: &["wait_class"],
+        drops_idle_rows: true,
+        can_shrink: true,
+        timing: Some(("db_time_s", "samples")),
+        origin: Origin::Sampling,
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("schema_name", Text, "Default schema"),
         ("digest", Text, "Digest of the running query; NULL if unknown or if the table is full"),
@@ -25,6 +36,14 @@ pub const SESSION_SAMPLES: PublishedTable = PublishedTable {
 pub const WAIT_EVENTS: PublishedTable = PublishedTable {
     name: "wait_events",
     comment: "Cumulative waits measured by the enabled Performance Schema instruments",
+    key: Some(&["wait_event"]),
+    counters: Some(&Counters {
+        columns: &["wait_count", "wait_s"],
+        descriptions: &["wait_class"],
+        node_labels: &["wait_class"],
+        timing: Some(("wait_s", "wait_count")),
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("wait_class", Text, "One of lock, io, latch, client or other"),
         ("wait_event", Text, "Instrument name"),
@@ -37,6 +56,8 @@ pub const WAIT_EVENTS: PublishedTable = PublishedTable {
 pub const IO_STATS: PublishedTable = PublishedTable {
     name: "io_stats",
     comment: "Cumulative file I/O by type of file",
+    key: Some(&["object", "backend", "context"]),
+    counters: Some(&Counters { columns: &["read_*", "write_*", "other_*"], ..Counters::OF_SERVER }),
     columns: &[
         ("object", Text, "Type of file"),
         ("backend", Text, "Type of process (PostgreSQL)"),
@@ -56,6 +77,13 @@ pub const IO_STATS: PublishedTable = PublishedTable {
 pub const TABLE_ACTIVITY: PublishedTable = PublishedTable {
     name: "table_activity",
     comment: "Cumulative reads and writes, and maintenance state, per table",
+    key: Some(&["schema_name", "table_name"]),
+    counters: Some(&Counters {
+        columns: &["rows_*", "table_scans", "index_scans"],
+        descriptions: &["has_primary_key"],
+        can_shrink: true,
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("schema_name", Text, "Schema name, as in table_sizes"),
         ("table_name", Text, "Table name"),
@@ -79,6 +107,12 @@ pub const TABLE_ACTIVITY: PublishedTable = PublishedTable {
 pub const INDEX_USAGE: PublishedTable = PublishedTable {
     name: "index_usage",
     comment: "Cumulative reads per index",
+    key: Some(&["schema_name", "table_name", "index_name"]),
+    counters: Some(&Counters {
+        columns: &["rows_read", "scans"],
+        descriptions: &["is_unique", "is_primary", "is_valid"],
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("schema_name", Text, "Schema name, as in table_sizes"),
         ("table_name", Text, "Table name"),
@@ -105,6 +139,8 @@ pub const INDEX_USAGE: PublishedTable = PublishedTable {
 pub const SEQUENCE_USAGE: PublishedTable = PublishedTable {
     name: "sequence_usage",
     comment: "Sequences and auto-increment columns that are closest to their limit",
+    key: Some(&["schema_name", "sequence_name", "table_name", "column_name"]),
+    counters: None,
     columns: &[
         ("schema_name", Text, "Schema name, as in table_sizes"),
         ("sequence_name", Text, "Sequence name; NULL for an auto-increment column"),
@@ -119,6 +155,8 @@ pub const SEQUENCE_USAGE: PublishedTable = PublishedTable {
 pub const DATABASE_SIZES: PublishedTable = PublishedTable {
     name: "database_sizes",
     comment: "Size of each database",
+    key: Some(&["schema_name"]),
+    counters: None,
     columns: &[("schema_name", Text, "Database name"), ("total_bytes", UInt64, "Size in bytes")],
 };
 
@@ -126,6 +164,8 @@ pub const DATABASE_SIZES: PublishedTable = PublishedTable {
 pub const MAINTENANCE_PROGRESS: PublishedTable = PublishedTable {
     name: "maintenance_progress",
     comment: "Running VACUUM, ANALYZE, CLUSTER and index builds, and TiDB's DDL jobs",
+    key: None,
+    counters: None,
     columns: &[
         ("session_id", UInt64, "Session ID; matches processlist.id"),
         ("operation", Text, "VACUUM, ANALYZE, CLUSTER, CREATE INDEX or a variant"),
@@ -140,6 +180,14 @@ pub const MAINTENANCE_PROGRESS: PublishedTable = PublishedTable {
 pub const CLIENT_ERRORS: PublishedTable = PublishedTable {
     name: "client_errors",
     comment: "Cumulative errors and warnings returned to clients (TiDB)",
+    key: Some(&["scope", "user", "host", "error_number"]),
+    counters: Some(&Counters {
+        columns: &["error_count", "warning_count"],
+        descriptions: &["error_message"],
+        // Adding up the scopes would count each error several times.
+        node_labels: &["scope"],
+        ..Counters::OF_SERVER
+    }),
     columns: &[
         ("scope", Text, "One of global, user or host; each scope counts all errors"),
         ("user", Text, "User name, in the scope user"),
@@ -157,6 +205,8 @@ pub const CLIENT_ERRORS: PublishedTable = PublishedTable {
 pub const TIDB_SERVER: PublishedTable = PublishedTable {
     name: "tidb_server",
     comment: "Identity and version of a TiDB server",
+    key: Some(&[]),
+    counters: None,
     columns: &[
         ("ddl_id", Text, "Server ID in the DDL owner election"),
         ("ip", Text, "Advertised address"),

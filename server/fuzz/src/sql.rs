@@ -11,8 +11,7 @@ use unum_common::tunable::Tunable;
 use unum_proto::model::{NodeKey, Row, SqlSession, Value};
 use unum_sql::running::{Running, scope};
 use unum_sql::{
-    Action, AlarmRow, Command, Engine, Error, Limits, Live, QueryMemory, ReadContext, Reader, ReplicaRow, Request,
-    Rows, SYSTEM_TABLES,
+    Action, AlarmRow, Command, Engine, Error, Limits, Live, QueryMemory, ReadContext, Reader, ReplicaRow, Request, Rows,
 };
 
 use crate::everything;
@@ -79,7 +78,7 @@ impl Fixture {
         let request = Request { sql, parameters: &[], session: &session, own: OWN, user: "", query_id: 7.into() };
         let action = self.engine.prepare(&request)?.action;
         let view = ReadContext {
-            system_tables: SYSTEM_TABLES,
+            application: &unum_databases::Databases,
             state: Arc::clone(&self.state),
             own: NodeKey::parse("tikv", "a").expect("a legal name"),
             live: Arc::new(Alone),

@@ -20,7 +20,6 @@
 //! - [`maintenance`]: health checks, failure detection, garbage collection and defragmentation.
 
 pub mod alerts;
-pub mod analysis;
 pub mod audit;
 pub mod auth;
 pub mod builtin_tables;

@@ -21,6 +21,7 @@
 
 pub mod analysis;
 mod analyzer;
+mod application;
 mod engine;
 mod exec;
 mod hints;
@@ -42,6 +43,7 @@ pub mod increases {
     };
 }
 
+pub use application::{Application, NoApplication};
 pub use engine::{CachedLookup, Engine, LookupEligibility, LookupOutcome, Request};
 pub use exec::execution::{Execution, ResultHead, RowStream, Rows};
 pub use exec::memory::QueryMemory;
@@ -60,7 +62,7 @@ pub use tables::lookup::SmallRows;
 pub use tables::overdue::OverdueNodes;
 pub use tables::read_context::{AlarmRow, Coverage, Live, ReadContext, ReplicaRow};
 pub use tables::reader::{Reader, active_roles};
-pub use tables::registry::SYSTEM_TABLES;
+pub use tables::registry::system_tables;
 pub use unum_dialect::Limits;
 pub use unum_dialect::suggest::nearest;
 pub use unum_dialect::syntax::Digest;

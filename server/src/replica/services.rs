@@ -72,7 +72,15 @@ impl Context<'_> {
         let own =
             LocalReplica { node: options.own_node(), would_take, go_together, limits: options.tunables.limits.clone() };
         let limits = options.tunables.sql.clone();
-        let query = QueryService::new(group.clone(), own, limits, logs.clone(), threads, history.clone());
+        let query = QueryService::new(
+            group.clone(),
+            own,
+            limits,
+            logs.clone(),
+            threads,
+            history.clone(),
+            &unum_databases::Databases,
+        );
         tasks.spawn("queries", query.oversee());
         let (live, hub) = LiveQueries::new(query.clone(), tasks.stopping());
         tasks.spawn_graceful("live queries", hub);

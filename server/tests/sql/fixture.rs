@@ -17,7 +17,7 @@ use unum_proto::model::{
 use unum_server::test_support::conformed;
 use unum_sql::{
     Action, AlarmRow, Command as SqlCommand, Digest, Engine, Error, Limits, Live, OverdueNodes, QueryMemory, Read,
-    ReadContext, Reader, ReplicaRow, Request, RowStream, Rows, SYSTEM_TABLES, with_values,
+    ReadContext, Reader, ReplicaRow, Request, RowStream, Rows, with_values,
 };
 
 use super::harness;
@@ -235,7 +235,7 @@ impl Fixture {
 
     pub(crate) fn view(&self) -> Arc<ReadContext> {
         Arc::new(ReadContext {
-            system_tables: SYSTEM_TABLES,
+            application: &unum_databases::Databases,
             state: Arc::clone(&self.state),
             own: NodeKey::parse("unum", "unum_1").unwrap(),
             live: Arc::new(OneReplica {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use unum_catalog::access::ActiveRoles;
 use unum_client::DataType;
 use unum_client::sources::tables;
-use unum_sql::{Error, SYSTEM_TABLES};
+use unum_sql::Error;
 
 use super::fixture::{Fixture, LIMITS};
 use crate::statements::show;
@@ -55,7 +55,7 @@ async fn tables_without_a_grant_are_hidden() {
         }
     }
     // Neither system tables nor suggestions may reveal tables that the user cannot read.
-    for table in SYSTEM_TABLES {
+    for table in unum_sql::system_tables(&unum_databases::Databases) {
         let sql = format!("SELECT * FROM {}.{}", table.schema, table.name);
         let answer = show(fixture.answer(&sql).await);
         for hidden in ["cluster_slow", "log.level", "cluster_load", "raftstore"] {
@@ -107,7 +107,7 @@ async fn reader_role_cannot_read_tables_with_statement_text() {
 async fn every_table_can_be_granted_by_its_name() {
     let mut fixture = Fixture::new(LIMITS);
     fixture.change("CREATE USER ann");
-    for table in SYSTEM_TABLES.iter().filter(|table| table.schema == "unum") {
+    for table in unum_sql::system_tables(&unum_databases::Databases).filter(|table| table.schema == "unum") {
         fixture.change(&format!("GRANT SELECT ON {} TO ann", table.name));
         fixture.ask_as("ann", &ActiveRoles::All);
         let read = fixture.answer(&format!("SELECT * FROM {}", table.name)).await;

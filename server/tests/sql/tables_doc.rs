@@ -11,8 +11,8 @@ use unum_proto::schemas::current::CONFIG;
 use unum_server::test_support::{
     AUDIT_LOG_COLUMNS, PROCESSLIST_COLUMNS, RAFT_STATUS_COLUMNS, SLOW_QUERY_COLUMNS, STATEMENTS_SUMMARY_COLUMNS,
 };
+use unum_sql::heads;
 use unum_sql::names::{DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL};
-use unum_sql::{SYSTEM_TABLES, heads};
 
 type Columns = &'static [(&'static str, DataType, &'static str)];
 
@@ -106,10 +106,13 @@ fn document() -> String {
             "This schema is hidden from schema listings so that restoring a full dump cannot overwrite another server's users.",
         ),
     ];
-    assert!(SYSTEM_TABLES.iter().all(|table| schemas.iter().any(|(schema, _)| *schema == table.schema)));
+    assert!(
+        unum_sql::system_tables(&unum_databases::Databases)
+            .all(|table| schemas.iter().any(|(schema, _)| *schema == table.schema))
+    );
     for (schema, what) in schemas {
         write!(out, "\n## Schema {schema}\n{what}\n").unwrap();
-        for table in SYSTEM_TABLES.iter().filter(|table| table.schema == schema) {
+        for table in unum_sql::system_tables(&unum_databases::Databases).filter(|table| table.schema == schema) {
             section(&mut out, &format!("{schema}.{}", table.name), table.comment, table.columns);
         }
     }

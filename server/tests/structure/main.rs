@@ -1,7 +1,9 @@
-//! Structural checks that Cargo cannot make: the layers inside crates, old feature levels, and branching on message text.
+//! Structural checks that Cargo cannot make: the layers inside crates, database engines in the core, old feature
+//! levels, and branching on message text.
 
 mod agent_layers;
 mod catalog_areas;
+mod engines;
 mod floor;
 mod message_text;
 
@@ -37,7 +39,9 @@ fn modules_in(code: &str) -> Vec<&str> {
         Some(group) => group.split(';').next().unwrap_or_default().split(',').collect(),
         None => vec![rest],
     });
-    paths.filter_map(|path| path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next()).collect()
+    paths
+        .filter_map(|path| path.split(|c: char| !c.is_alphanumeric() && c != '_').find(|word| !word.is_empty()))
+        .collect()
 }
 
 /// The Rust files under `path` whose code contains `text`.

@@ -17,6 +17,8 @@ use crate::process::ProcessFacts;
 pub(super) const TABLE: PublishedTable = PublishedTable {
     name: "node_info",
     comment: "Host utilization, hardware and software; one row per node",
+    key: Some(&[]),
+    counters: None,
     columns: COLUMNS,
 };
 

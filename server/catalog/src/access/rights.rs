@@ -15,26 +15,6 @@ use crate::replay::ApplyRules;
 /// The name of the audit log table.
 pub const AUDIT_TABLE: &str = "audit_log";
 
-/// Tables that expose other users' current or past statements.
-const STATEMENTS: [&str; 8] = [
-    "processlist",
-    "slow_query",
-    "statements_summary",
-    "statements_summary_history",
-    "transactions",
-    "lock_waits",
-    "tidb_trx",
-    "deadlocks",
-];
-
-/// Additional tables that expose statements from feature level 3 on. At lower levels agents do not publish these
-/// tables, so a table with one of these names is user-defined.
-const STATEMENTS_OF_LEVEL_3: [&str; 5] =
-    ["session_activity", "database_errors", "database_log", "database_events", "statement_plans"];
-
-/// The same from feature level 4 on. Definitions have the constants of DDL statements.
-const STATEMENTS_OF_LEVEL_4: [&str; 1] = ["table_definitions"];
-
 /// Tables that show how nodes are configured.
 const SETTINGS: [&str; 5] = [CONFIG_TABLE, "config_changes", "config_change_nodes", "config_history", "config_drift"];
 
@@ -116,13 +96,6 @@ impl Rights {
         }
     }
 
-    fn has_statements(&self, table: &str) -> bool {
-        let rules = self.0.as_ref().map(|granted| granted.rules);
-        STATEMENTS.contains(&table)
-            || (rules.is_some_and(ApplyRules::restricts_evidence) && STATEMENTS_OF_LEVEL_3.contains(&table))
-            || (rules.is_some_and(ApplyRules::restricts_definitions) && STATEMENTS_OF_LEVEL_4.contains(&table))
-    }
-
     fn of_scopes(&self, is: impl Fn(&Privilege) -> bool) -> bool {
         self.0.as_ref().is_none_or(|granted| granted.privileges.iter().any(is))
     }
@@ -152,7 +125,9 @@ impl Rights {
 
     /// How much of `table` may be read. Pushed tables are named without the `cluster_` prefix.
     pub fn seen(&self, table: &str) -> TableVisibility {
-        let Some(Granted { privileges, collectors, .. }) = self.0.as_deref() else { return TableVisibility::All };
+        let Some(Granted { privileges, collectors, rules, .. }) = self.0.as_deref() else {
+            return TableVisibility::All;
+        };
         let of_table =
             |own: &Privilege| matches!(own, Privilege::Select(Tables::Column(own, _)) if own.as_str() == table);
         let least = if privileges.iter().any(of_table) { TableVisibility::Columns } else { TableVisibility::Nothing };
@@ -168,7 +143,7 @@ impl Rights {
             return all_if(may_read);
         }
         let reads_all = privileges.contains(&Privilege::Select(Tables::All));
-        if self.has_statements(table) {
+        if rules.restricts_as_statements(table) {
             return all_if(reads_all && privileges.contains(&Privilege::Process));
         }
         if !SETTINGS.contains(&table) {

@@ -6,19 +6,23 @@
 //! - [`ApplyRules`] names each difference between levels. No other module of the catalog compares levels, except the
 //!   encoding of commands.
 //! - `config`: the rules for settings that level 5 has replaced, and the conversion of their records.
+//! - `databases` and `restricted_tables`: what `apply` knows about database engines and their tables.
 //! - `refusals`: the texts that level 1 stores.
 //! - [`format_1`]: the conversion of the first data format.
 //! - `builtin_rules`: the built-in rules that each level has added.
 
 mod builtin_rules;
 mod config;
+mod databases;
 pub mod format_1;
 pub(crate) mod refusals;
+mod restricted_tables;
 
 use unum_proto::model::FeatureLevel;
 
 pub use self::builtin_rules::level_of_builtin_rule;
 pub(crate) use self::config::{HeldTypeValues, index_type_value};
+pub use self::databases::Database;
 use crate::transition::Transition;
 use crate::{Command, State};
 

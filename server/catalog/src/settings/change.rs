@@ -8,10 +8,10 @@ use unum_proto::model::secrets::is_secret_value_in_apply;
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigType, ConfigValue, MASK, NodeKey};
 use unum_proto::stored::{RolloutState, TypeValueState};
 
-use super::database::Database;
 use super::records::{ConfigChange, ConfigRecord, ConfigRecordKey, Desired, Phase, Setting, Target, TargetState};
 use super::rows::{ConfigRow, config_row, setting_facts};
 use super::{CHANGES_MAX, LEVEL_4_TARGETS_MAX, TARGETS_MAX};
+use crate::replay::Database;
 use crate::transition::Transition;
 use crate::{NodeStatus, State};
 

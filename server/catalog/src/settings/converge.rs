@@ -6,10 +6,10 @@ use std::sync::Arc;
 use unum_proto::model::{ChangeId, ConfigOutcome, ConfigReport, DesiredValue, NodeKey};
 use unum_proto::stored::ReportDetails;
 
-use super::database::Database;
 use super::records::{ConfigRecord, ConfigRecordKey, ConfigSpan, Setting, Since, Target, TargetState};
 use super::rows::{ConfigRow, config_row, parse};
 use super::{Config, SPANS_PER_KEY_MAX};
+use crate::replay::Database;
 use crate::transition::Transition;
 use crate::{Hashed, Snapshot, State, Table};
 

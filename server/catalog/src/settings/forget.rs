@@ -4,11 +4,11 @@
 use unum_proto::model::ChangeId;
 use unum_proto::stored::TypeValueState;
 
-use super::database::Database;
 use super::records::{ConfigRecordKey, Setting};
 use super::type_values::TypeKey;
 use crate::State;
 use crate::change::Nodes;
+use crate::replay::Database;
 use crate::transition::Transition;
 
 impl State {

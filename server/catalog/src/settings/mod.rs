@@ -15,7 +15,6 @@
 //! - `undo`: the records and the enforcement that a rollback restores.
 //! - `converge`: progress according to the nodes' reports and pushes.
 //! - `details`: canonical values, warnings and overrides that nodes report.
-//! - `database`: the rules for nodes whose values a database server interprets.
 //! - `forget`: removing a desired value.
 //! - `hold`: keeping a restored backup from reconfiguring nodes.
 //! - `inherit`: cluster-wide settings for new replicas.
@@ -33,7 +32,6 @@
 pub(crate) mod change;
 mod confirm;
 mod converge;
-mod database;
 pub(crate) mod declarations;
 pub(crate) mod details;
 mod exits;
@@ -62,7 +60,6 @@ mod values;
 mod volatile;
 
 pub use change::{Assignment, ConfigDone, ConfigIntent, ConfigProposal, ConfigRefusal, ConfigStep};
-pub use database::Database;
 pub(crate) use exits::Exit;
 pub use records::{
     ConfigChange, ConfigRecord, ConfigRecordKey, ConfigSpan, Desired, Kind, Phase, Setting, Since, Target, TargetState,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use unum_proto::model::{CONFIG_TABLE, ConfigType, ConfigValue, MASK, NodeKey, TableName, TableSchema, ValueRef};
 
 use super::records::Setting;
+use crate::replay::Database;
 use crate::tables::pushed_rows;
 use crate::{State, StoredRow};
 
@@ -122,5 +123,22 @@ impl ConfigRow<'_> {
             }
             _ => None,
         }
+    }
+}
+
+impl State {
+    /// Whether a database server interprets the node's settings.
+    pub fn is_database(&self, node: &NodeKey) -> bool {
+        Database::of(self, node).is_some()
+    }
+
+    /// The published name of a node's setting. Database settings match regardless of case, and `-` matches `_`.
+    pub fn config_key<'a>(&'a self, node: &NodeKey, key: &'a str) -> Option<&'a str> {
+        if config_row(self, node, key).is_some() {
+            return Some(key);
+        }
+        Database::of(self, node)?;
+        let fold = |byte: u8| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() };
+        config_rows(self, node)?.into_keys().find(|own| own.bytes().map(fold).eq(key.bytes().map(fold)))
     }
 }

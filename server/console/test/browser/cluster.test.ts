@@ -1,4 +1,4 @@
-// The console on three replicas with TLS. chaos-tests/tests/compat/console.rs starts them and pushes the fleet.
+// The console on three replicas with TLS. chaos-tests/tests/console/browser.rs starts them and pushes the fleet.
 // The tests run in order and share the cluster.
 // Usage: node cluster.test.js PASSWORD HOSTILE_TEXT CERTIFICATES FREE_PORT URL=PID...
 

@@ -1,4 +1,4 @@
-// A new replica without authentication, agents or history. Started by chaos-tests/tests/compat/console.rs.
+// A new replica without authentication, agents or history. Started by chaos-tests/tests/console/browser.rs.
 // Usage: node empty.test.js URL
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// The console after the first database was added. Started by chaos-tests/tests/compat/getting_started.rs.
+// The console after the first database was added. Started by chaos-tests/tests/operations/getting_started.rs.
 // Usage: [UNUM_PASSWORD=…] node first-database.test.js URL [USER]
 
 import { after, test } from 'node:test';

@@ -1,4 +1,4 @@
-// The console during incidents on real servers, which chaos-tests/tests/compat/console.rs starts.
+// The console during incidents on real servers, which chaos-tests/tests/console/browser.rs starts.
 // Usage: node incidents.test.js URL ENDPOINT UNUM DIRECTORY POSTGRES_PORT MARIADB_PORT
 
 import assert from 'node:assert/strict';

@@ -1,4 +1,4 @@
-// A cluster with only programs that are no databases. chaos-tests/tests/compat/console/programs.rs lists their tables.
+// A cluster with only programs that are no databases. chaos-tests/tests/console/browser/programs.rs lists their tables.
 // Usage: node programs.test.js URL PASSWORD HOSTILE_TEXT
 
 import assert from 'node:assert/strict';

@@ -21,7 +21,7 @@ pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
 /// A table is unrelated to the built-in one if it adds columns and has fewer than half of the built-in ones, as first
 /// released. That leaves out sources of other versions, and publishers that fill a few columns or extend the table.
 fn note(pushed: &TableSchema) -> Option<String> {
-    let PublishedTable { name, comment, columns } = current::table(pushed.name.as_str())?;
+    let PublishedTable { name, comment, columns, .. } = current::table(pushed.name.as_str())?;
     let shared = columns.iter().filter(|(column, ..)| pushed.position(column).is_some()).count();
     let released = schemas::ALL.iter().find(|table| table.name == *name).map_or(*columns, |table| table.columns);
     let is_unrelated = shared < pushed.columns.len() && 2 * shared < released.len();

@@ -67,6 +67,7 @@ pub(crate) struct Author<'a> {
     pub asker: &'a Requester,
     /// The local replica.
     pub own: &'a replica_settings::LocalReplica,
+    pub application: &'static dyn unum_sql::Application,
     /// The outcomes of the attempts so far.
     pub tries: AttemptLog<'a>,
     /// The deadline for all attempts together.

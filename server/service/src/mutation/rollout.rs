@@ -61,7 +61,7 @@ impl Plan {
         }
         Ok(Some(Self(StartRollout {
             proposal: Vec::new(),
-            stages: stages(draft, change, &nodes, &clause.sizes),
+            stages: stages(author.application, draft, change, &nodes, &clause.sizes),
             bake_s: clause.bake.as_secs(),
             guards: clause.guards.clone(),
             roles: session_roles(author),

@@ -54,7 +54,15 @@ impl QueryTask {
     fn mutation(&self) -> Mutation<'_, Self> {
         let Self { replica, query, requester, limit, handle, .. } = self;
         let (tries, deadline) = (AttemptLog::of(handle), limit.deadline());
-        let author = Author { group: &replica.group, query, asker: requester, tries, own: &replica.own, deadline };
+        let author = Author {
+            group: &replica.group,
+            query,
+            asker: requester,
+            tries,
+            own: &replica.own,
+            application: replica.application,
+            deadline,
+        };
         Mutation { author, engine: &replica.engine, history: &replica.history, task: self }
     }
 

@@ -11,7 +11,6 @@ use unum_raft::{Alarm, Group, Member};
 use unum_sql::analysis::Analyzer;
 use unum_sql::{AlarmRow, Live, OverdueNodes, ReplicaRow};
 
-use crate::analysis::ReportAnalyzer;
 use crate::builtin_tables;
 use crate::cluster::peer_monitor;
 use crate::history::HistoryService;
@@ -26,7 +25,7 @@ pub(super) struct LiveReplica {
     pub(super) group: Group,
     pub(super) log: QueryRegistry,
     pub(super) history: Arc<HistoryService>,
-    pub(super) analyzer: ReportAnalyzer,
+    pub(super) analyzer: Option<Arc<dyn Analyzer>>,
     pub(super) overdue: Arc<OverdueNodes>,
 }
 
@@ -79,7 +78,7 @@ impl Live for LiveReplica {
     }
 
     fn analyzer(&self) -> Option<&dyn Analyzer> {
-        Some(&self.analyzer)
+        self.analyzer.as_deref()
     }
 
     fn overdue_nodes(&self) -> Option<(&OverdueNodes, i64)> {

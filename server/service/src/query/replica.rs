@@ -9,12 +9,12 @@ use unum_common::tunable::Tunable;
 use unum_proto::model::{Consistency, Query, QueryId, ResultHeader};
 use unum_raft::Group;
 use unum_raft::transport::{Destination, Kill, PeerError};
+use unum_sql::Application;
 use unum_sql::Coverage;
 
 use super::Error;
 use super::live::LiveReplica;
 use super::time_limit::TimeLimit;
-use crate::analysis::ReportAnalyzer;
 use crate::audit::{AuditLog, Entry, Outcome};
 use crate::auth::principal::Requester;
 use crate::history::HistoryService;
@@ -36,6 +36,7 @@ pub(super) struct Replica {
     pub(super) log: QueryRegistry,
     pub(super) audit: AuditLog,
     pub(super) history: Arc<HistoryService>,
+    pub(super) application: &'static dyn Application,
     pub(super) live: Arc<LiveReplica>,
     /// The histogram of read barrier latency, cached to avoid a metrics registry lookup for each query.
     barrier_seconds: OnceLock<metrics::Histogram>,
@@ -49,10 +50,11 @@ impl Replica {
         log: QueryRegistry,
         audit: AuditLog,
         history: HistoryService,
+        application: &'static dyn Application,
     ) -> Self {
         let history = Arc::new(history);
         let engine = Arc::new(unum_sql::Engine::new(limits));
-        let analyzer = ReportAnalyzer::new(Arc::clone(&engine));
+        let analyzer = application.analyzer(Arc::clone(&engine));
         let live = Arc::new(LiveReplica {
             group: group.clone(),
             log: log.clone(),
@@ -60,7 +62,7 @@ impl Replica {
             analyzer,
             overdue: Arc::default(),
         });
-        Self { group, own, engine, log, audit, history, live, barrier_seconds: OnceLock::new() }
+        Self { group, own, engine, log, audit, history, application, live, barrier_seconds: OnceLock::new() }
     }
 
     /// Waits for the state that a query reads, at most until its deadline, and records the wait.
@@ -114,7 +116,7 @@ impl Replica {
         let rights =
             requester.rights(&state, &unum_sql::active_roles(&query.session)).map_err(unum_sql::Error::denied)?;
         Ok(unum_sql::ReadContext {
-            system_tables: unum_sql::SYSTEM_TABLES,
+            application: self.application,
             state,
             own: self.own.node.clone(),
             live: Arc::clone(&self.live) as Arc<dyn unum_sql::Live>,

@@ -10,6 +10,7 @@ use unum_common::tunable::Tunable;
 use unum_proto::model::{Query, Value};
 use unum_raft::Group;
 use unum_raft::transport::Kill;
+use unum_sql::Application;
 use unum_sql::LookupEligibility;
 use unum_sql::running::{Running, scope};
 use unum_sql::tables::tracking::Trace;
@@ -53,11 +54,16 @@ impl QueryService {
         logs: (QueryRegistry, AuditLog),
         threads: Threads,
         history: HistoryService,
+        application: &'static dyn Application,
     ) -> Arc<Self> {
         error_code::register();
         let (log, audit) = logs;
-        let replica = Arc::new(Replica::new(group, own, limits, log, audit, history));
+        let replica = Arc::new(Replica::new(group, own, limits, log, audit, history, application));
         Arc::new(Self { replica, threads, begun: Arc::default(), outcomes: Default::default() })
+    }
+
+    pub(crate) fn application(&self) -> &'static dyn Application {
+        self.replica.application
     }
 
     /// Returns the background task that supervises queries.
@@ -292,7 +298,8 @@ mod tests {
             let (group, dir) = (group_of_one().await, tempfile::tempdir().unwrap());
             let disk = unum_common::disk::DiskSpace::new(dir.path(), Tunable::new(0));
             let history = HistoryService::open(group.clone(), dir.path(), None, Tunable::new(0), disk).await.unwrap();
-            let service = QueryService::new(group, own, Tunable::new(limits), logs, threads, history);
+            let service =
+                QueryService::new(group, own, Tunable::new(limits), logs, threads, history, &unum_sql::NoApplication);
             (service, dir)
         }
     }

@@ -6,12 +6,12 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use unum_catalog::settings::rollout::STAGES_MAX;
-use unum_catalog::settings::{Database, Setting, Target, config_row};
+use unum_catalog::settings::{Target, config_row};
 use unum_catalog::tables::pushed_rows::rows;
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{ChangeId, NodeKey, NodeName, ValueRef};
-use unum_proto::schemas::measures::HOT_STANDBY_LIMITS;
 use unum_proto::stored::RolloutStage;
+use unum_sql::Application;
 use unum_sql::configure::Canary;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +38,7 @@ pub(super) type Class = (NodeName, Role);
 
 /// The stages for `nodes`, which the drafted change `change` targets.
 pub(crate) fn stages(
+    application: &dyn Application,
     state: &State,
     change: ChangeId,
     nodes: &BTreeSet<&NodeKey>,
@@ -55,7 +56,10 @@ pub(crate) fn stages(
     nodes.sort_by_cached_key(|(node, _)| {
         (!changing.contains(*node), state.nodes.get(*node).is_none_or(|node| node.status != NodeStatus::Up))
     });
-    let directions: BTreeSet<_> = targets().filter_map(|(setting, target)| direction(state, setting, target)).collect();
+    let directions: BTreeSet<_> = targets()
+        .filter(|(setting, _)| application.is_standby_limit(state, setting))
+        .filter_map(|(_, target)| direction(target))
+        .collect();
     let is_lowered = directions.contains(&Ordering::Less) && !directions.contains(&Ordering::Greater);
     let stage = |nodes: Vec<&NodeKey>| RolloutStage {
         nodes: nodes.iter().map(ToString::to_string).collect(),
@@ -64,11 +68,9 @@ pub(crate) fn stages(
     divide(&nodes, sizes, if is_lowered { Role::Primary } else { Role::Standby }).into_iter().map(stage).collect()
 }
 
-/// How the new value of a hot standby limit compares with the old one. `None` for other settings.
-fn direction(state: &State, setting: &Setting, target: &Target) -> Option<Ordering> {
-    let is_limit = HOT_STANDBY_LIMITS.contains(&setting.key.as_str())
-        && Database::of(state, &setting.node) == Some(Database::Postgres);
-    let number = |text: Option<&str>| text.filter(|_| is_limit)?.trim().parse::<u64>().ok();
+/// How the new value of a numeric setting compares with the old one.
+fn direction(target: &Target) -> Option<Ordering> {
+    let number = |text: Option<&str>| text?.trim().parse::<u64>().ok();
     Some(number(target.value.plain())?.cmp(&number(target.old.as_deref())?))
 }
 

@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::NodeStatus;
-use unum_catalog::settings::Database;
 use unum_proto::model::{NodeKey, NodeName};
 use unum_proto::stored::{ExitCounts, Exits};
 
@@ -71,7 +70,7 @@ fn life_of(stage: &Stage<'_>, index: u32, name: &str, now_us: i64) -> Option<Lif
     let (node_type, id) = name.split_once('/')?;
     let key = NodeKey::parse(node_type, id).ok()?;
     let state = stage.state;
-    let node = state.nodes.get(&key).filter(|_| Database::of(state, &key).is_none())?;
+    let node = state.nodes.get(&key).filter(|_| !state.is_database(&key))?;
     let exits = state.exits(stage.id, &key);
     let has_left = matches!(node.status, NodeStatus::Down | NodeStatus::Removed);
     let end_us = if has_left { node.status_since_us } else { now_us };

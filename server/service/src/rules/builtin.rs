@@ -7,11 +7,12 @@ use unum_catalog::rules::RULES_MAX;
 use unum_proto::stored::BuiltinAdditions;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_raft::Group;
+use unum_sql::Application;
 use unum_sql::rules::builtin_definitions;
 
 use super::propose;
 
-pub(super) async fn install(group: &Group) {
+pub(super) async fn install(group: &Group, application: &dyn Application) {
     let (installed, level) = {
         let state = group.state_reader().newest();
         (state.rules().builtin_level(), state.level())
@@ -19,7 +20,7 @@ pub(super) async fn install(group: &Group) {
     if installed >= level || !group.leads_with_majority() {
         return;
     }
-    let mut rules = match builtin_definitions() {
+    let mut rules = match builtin_definitions(application) {
         Ok(rules) => rules,
         Err(error) => {
             tracing::error!(%error, "the built-in rules do not parse");

@@ -21,6 +21,7 @@ use unum_common::{clock, ticker};
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_proto::stored::{Rule, RuleResults, UnsampledResults};
 use unum_raft::Group;
+use unum_sql::Application;
 use unum_sql::rules::lacks_sample;
 
 use super::{POLL_INTERVAL, builtin, follows_incidents, propose, urgent};
@@ -59,10 +60,15 @@ struct Lane {
 pub(super) async fn run(group: Group, queries: Arc<QueryService>, history: HistoryService) {
     let lanes = [false, true].map(|is_for_analyses| Lane { is_for_analyses, ..Lane::default() });
     let [rules, analyses] = lanes.each_ref().map(|lane| lane.run(&group, &queries, &history));
-    tokio::join!(schedule(&group, &history, &lanes), rules, analyses, urgent::run(&group, &queries));
+    tokio::join!(
+        schedule(&group, &history, &lanes, queries.application()),
+        rules,
+        analyses,
+        urgent::run(&group, &queries)
+    );
 }
 
-async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
+async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane], application: &dyn Application) {
     let start = |round: Round| {
         // Every analysis reads history, so such a round would only displace the sample that the lane is waiting for.
         for lane in lanes.iter().filter(|lane| !(round.awaits_sample && lane.is_for_analyses)) {
@@ -82,7 +88,7 @@ async fn schedule(group: &Group, history: &HistoryService, lanes: &[Lane]) {
                 lanes.iter().for_each(|lane| lane.discard_before(latest_id));
             }
         }
-        builtin::install(group).await;
+        builtin::install(group, application).await;
         let state = group.state_reader().newest();
         // The urgent rule's frequent evaluations must not postpone the other rules while history is off.
         let evaluated =

@@ -30,6 +30,9 @@ pub trait Analyzer: Send + Sync {
     /// The tables that the analyzer may read, named as in privileges.
     fn tables(&self) -> &'static [&'static str];
 
+    /// Further tables that it may read, but whose readers need not be the only ones to see its findings.
+    fn optional_tables(&self) -> &'static [&'static str];
+
     /// Runs an analysis.
     fn analyze<'a>(&'a self, subject: &'a Subject, caller: &'a Caller) -> BoxFuture<'a, Result<Analysis, Error>>;
 }

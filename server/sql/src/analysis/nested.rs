@@ -8,7 +8,6 @@ use futures::future::BoxFuture;
 use unum_dialect::syntax::Tokens;
 use unum_dialect::{running, warnings};
 use unum_proto::model::Diagnostic;
-use unum_proto::schemas::current::{MEMORY_CONSUMERS, SOURCE_PROBLEMS, TABLE_DEFINITIONS};
 
 use super::Caller;
 use crate::plan::{Planner, plan};
@@ -46,10 +45,7 @@ impl Caller {
         let session = engine.planner.session(Arc::clone(view), &self.memory)?;
         // Reject undeclared tables: the declared list determines who may see a finding and which purges delete it.
         let (declared, reads) = (view.analyzer()?.tables(), Inputs::of(view, &session, &select)?.reads);
-        // Declaring these would hide findings from readers with older grants, and a finding stores nothing that only
-        // they have: `source_problems` restates `sources`, `memory_consumers` gives only a detail, and a cause from
-        // `table_definitions` restates its event.
-        let optional = [SOURCE_PROBLEMS.name, MEMORY_CONSUMERS.name, TABLE_DEFINITIONS.name];
+        let optional = view.analyzer()?.optional_tables();
         let is_declared = |table: &str| declared.contains(&table) || optional.contains(&table);
         if let Some(table) = reads.iter().find(|table| !is_declared(table)) {
             return Err(Error::Internal(format!("the analysis reads the undeclared table {table}")));

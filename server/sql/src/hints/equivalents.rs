@@ -132,14 +132,14 @@ mod tests {
     use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table};
 
     use super::*;
-    use crate::SYSTEM_TABLES;
     use crate::tables::information_schema::pushed::is_documented;
 
     #[test]
     fn suggested_tables_exist() {
         for (own, _) in TABLES {
             let (schema, name) = own.split_once('.').unwrap_or((DEFAULT_SCHEMA, own));
-            let is_system = SYSTEM_TABLES.iter().any(|table| table.schema == schema && table.name == name);
+            let is_system =
+                crate::system_tables(&crate::NoApplication).any(|table| table.schema == schema && table.name == name);
             assert!(is_system || name == "cluster_config" || cluster_table(name).is_some_and(is_documented), "{own}");
         }
     }

@@ -13,7 +13,7 @@ use unum_proto::schemas;
 use super::equivalents::{self, COLUMNS, FUNCTIONS, TABLES};
 use crate::history::signatures;
 use crate::tables::information_schema::pushed;
-use crate::{Error, Named, ReadContext, SYSTEM_TABLES};
+use crate::{Error, Named, ReadContext, system_tables};
 
 /// The maximum number of characters of a name to compare. Truncating longer names bounds the cost of a comparison.
 const NAME_CHARS_MAX: usize = 64;
@@ -21,13 +21,14 @@ const NAME_CHARS_MAX: usize = 64;
 const LISTED_COLUMNS_MAX: usize = 16;
 
 /// The built-in table that a user probably means by `name`. Tables of the default schema are unqualified.
-pub(crate) fn built_in_table(name: &str) -> Option<String> {
+pub(crate) fn built_in_table(view: &ReadContext, name: &str) -> Option<String> {
     let bare = cluster_table(name).unwrap_or(name);
     if pushed::is_documented(bare) {
         return Some(format!("{CLUSTER_PREFIX}{bare}"));
     }
     equivalents::find(TABLES, bare).next().map(str::to_owned).or_else(|| {
-        let table = SYSTEM_TABLES.iter().find(|table| cluster_table(table.name).unwrap_or(table.name) == bare)?;
+        let table =
+            system_tables(view.application).find(|table| cluster_table(table.name).unwrap_or(table.name) == bare)?;
         Some(qualified(table.schema, table.name, DEFAULT_SCHEMA))
     })
 }
@@ -68,7 +69,7 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
         return Error::Unknown(Named::Table, why);
     }
     let current = current_schema(&view.session);
-    let exact = built_in_table(name).or_else(|| view.has_table(DEFAULT_SCHEMA, name).then(|| name.to_owned()));
+    let exact = built_in_table(view, name).or_else(|| view.has_table(DEFAULT_SCHEMA, name).then(|| name.to_owned()));
     let exact = exact.map(|own| if own.contains('.') { own } else { qualified(DEFAULT_SCHEMA, &own, current) });
     if !ALL_SCHEMAS.contains(&schema) {
         return exact.map_or_else(
@@ -90,14 +91,7 @@ fn first_push(view: &ReadContext, table: &str) -> &'static str {
     match table {
         AUDIT_TABLE => "",
         _ if schemas::HOST_TABLES.contains(&table) => ": run `unum agent` on a host",
-        "deadlocks" => ", which only TiDB does: for other databases, read cluster_database_events",
-        "statements_summary_history" => ", which only TiDB does: use totals('statements_summary', from, to)",
-        "metrics" => ", which needs a Prometheus endpoint or TiDB: for a database's counters, read cluster_status",
-        _ if table.starts_with("pd_") || table.starts_with("tidb_") => ": add a TiDB cluster (see docs/TIDB-SETUP.md)",
-        _ if view.has_table(DEFAULT_SCHEMA, "cluster_sources") => {
-            ": if a database should have rows, see SELECT node_id, message, unavailable FROM cluster_sources"
-        }
-        _ => ": add a database with `unum database add URL`, and keep `unum agent` running",
+        _ => view.application.first_push_hint(view, table),
     }
 }
 

@@ -11,6 +11,7 @@ use datafusion::execution::memory_pool::MemoryReservation;
 use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::history::Sample;
 use unum_catalog::{Provenance, SampleRecord, Snapshot, State};
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
 use unum_dialect::warnings;
 use unum_history::{Reservation, ScanRequest, Store};
@@ -22,7 +23,6 @@ use crate::exec::shared_memory::Account;
 use crate::history::history_error;
 use crate::tables::past::Past;
 use crate::tables::read_context::{ReadContext, Reads};
-use crate::tables::schema_drift;
 use crate::tables::unum::nodes;
 use crate::{Error, Named};
 
@@ -43,12 +43,12 @@ impl Needed {
         let nested =
             |name: &str| format!("view {name} does not support AS OF, because it has its own; remove the clause");
         for (schema, name) in view.expand_views(named, nested)? {
-            let system = view.system_tables.iter().find(|table| table.schema == schema && table.name == name);
+            let system =
+                crate::system_tables(view.application).find(|table| table.schema == schema && table.name == name);
             let (tables, pushed) = match system.map(|table| table.reads) {
                 Some(_) if schema == DEFAULT_SCHEMA && name == nodes::TABLE.name => continue,
-                // It also depends on the topology, which would not be loaded.
-                Some(_) if name == schema_drift::TABLE.name => return Err(not_sampled(&schema, &name)),
-                Some(Reads::Pushed(pushed)) if schema != DEFAULT_SCHEMA => (&mut needed.loaded, pushed),
+                // The tables of other schemas can depend on more than their pushed table.
+                Some(Reads::Pushed(pushed)) if schema == INFORMATION_SCHEMA => (&mut needed.loaded, pushed),
                 None if schema == DEFAULT_SCHEMA => (&mut needed.streamed, cluster_table(&name).unwrap_or(&name)),
                 _ => return Err(not_sampled(&schema, &name)),
             };

@@ -2,6 +2,8 @@
 
 use unum_catalog::tables::table_options::TableKeys;
 use unum_history::key_of;
+use unum_proto::schemas::counters::{self, Layout, Origin};
+use unum_proto::schemas::current;
 
 use super::visible_columns::Columns;
 use crate::Error;
@@ -82,47 +84,16 @@ pub(super) struct Statements {
     pub(super) wrapping: Vec<usize>,
 }
 
-/// Returns a predicate that recognizes the counter columns of a built-in table by name.
-fn counter_names(table: &str) -> Option<fn(&str) -> bool> {
-    Some(match table {
-        "statements_summary" => |name| matches!(name, "exec_count" | "plan_cache_hits") || name.starts_with("sum_"),
-        "status" => |name| name == "number",
-        "metrics" => |name| name == "value",
-        "database_errors" => |name| name == "error_count",
-        "session_samples" | "session_activity" => |name| matches!(name, "samples" | "db_time_s"),
-        "wait_events" => |name| matches!(name, "wait_count" | "wait_s"),
-        "io_stats" => |name| ["read_", "write_", "other_"].iter().any(|prefix| name.starts_with(prefix)),
-        "table_activity" => |name| name.starts_with("rows_") || matches!(name, "table_scans" | "index_scans"),
-        "index_usage" => |name| matches!(name, "rows_read" | "scans"),
-        "client_errors" => |name| matches!(name, "error_count" | "warning_count"),
-        _ => return None,
-    })
+fn declared(table: &str) -> Option<&'static counters::Counters> {
+    current::table(table)?.counters
 }
 
 pub(super) fn has_counters(table: &str) -> bool {
-    counter_names(table).is_some()
+    declared(table).is_some()
 }
 
 pub(super) fn is_counter(table: &str, column: &str) -> bool {
-    counter_names(table).is_some_and(|is_counter| is_counter(column))
-}
-
-/// Returns the label columns of a series. Labels must be stable, so the summary window and example texts are excluded.
-fn labels(columns: &Columns, key: &[&str]) -> Vec<usize> {
-    let descriptions: &[&str] = match columns.table.as_str() {
-        "statements_summary" => &["digest_text", "stmt_type", "is_monitoring"],
-        "status" => &["metric", "kind", "unit", "schema_name"],
-        "metrics" => &["type"],
-        "wait_events" => &["wait_class"],
-        "table_activity" => &["has_primary_key"],
-        "index_usage" => &["is_unique", "is_primary", "is_valid"],
-        "session_activity" => &["digest_text"],
-        "database_errors" => &["error_name", "digest_text", "message"],
-        "client_errors" => &["error_message"],
-        _ => &[],
-    };
-    let key = key.iter().filter(|name| !matches!(**name, "summary_begin_time" | "prev_sample_text"));
-    key.chain(descriptions).filter_map(|name| columns.position(name)).collect()
+    declared(table).is_some_and(|counters| counters.has(column))
 }
 
 impl Counters {
@@ -134,30 +105,31 @@ impl Counters {
             is_counter(table, &column.name) && column.column_type.is_number()
         };
         let counters: Vec<usize> = (0..columns.visible.len()).filter(is_counter).collect();
-        let Some(key) = key_of(table).filter(|_| !counters.is_empty()) else {
+        let Some((key, declared)) = key_of(table).zip(declared(table)).filter(|_| !counters.is_empty()) else {
             return Err(Error::Invalid(format!(
                 "table {table} has no built-in counters that you may read; name them in the last two arguments, as in \
                  deltas('{table}', from, to, 'key columns', 'counter columns'), or read gauges from history.{table}"
             )));
         };
+
         let visible = |name: &str| columns.position(name);
-        let variables = match table {
-            "status" => Some(Variables { name: visible("name"), kind: columns.named("kind")?, is_prometheus: false }),
-            "metrics" => Some(Variables { name: visible("name"), kind: columns.named("type")?, is_prometheus: true }),
-            _ => None,
-        };
+        let stable_key = key.iter().filter(|name| !declared.unstable_key.contains(name));
+        let labels: Vec<usize> = stable_key.chain(declared.descriptions).copied().filter_map(visible).collect();
+        let node_labels = declared.node_labels.iter().copied().filter_map(visible).collect();
+
         let counter = |name: &str| visible(name).filter(|column| counters.contains(column));
-        let is_sampled = matches!(table, "session_samples" | "session_activity");
-        let (main, events) = match table {
-            "statements_summary" => (counter("sum_latency"), counter("exec_count")),
-            _ if is_sampled => (counter("db_time_s"), counter("samples")),
-            "wait_events" => (counter("wait_s"), counter("wait_count")),
-            _ => (counters.first().copied(), None),
+        let (main, events) = match declared.timing {
+            Some((time, events)) => (counter(time), counter(events)),
+            None => (counters.first().copied(), None),
         };
-        let labels = labels(columns, key);
-        // Adding up the scopes of `client_errors` would count each error several times.
-        let node_labels = ["is_top_level", "is_monitoring", "wait_class", "scope"].into_iter().filter_map(visible);
-        let statements = (table == "statements_summary").then(|| Statements {
+
+        let name = visible("name");
+        let variables = match declared.layout {
+            Layout::Variables => Some(Variables { name, kind: columns.named("kind")?, is_prometheus: false }),
+            Layout::Prometheus => Some(Variables { name, kind: columns.named("type")?, is_prometheus: true }),
+            Layout::Plain | Layout::Statements => None,
+        };
+        let statements = (declared.layout == Layout::Statements).then(|| Statements {
             digest: visible("digest"),
             is_top_level: visible("is_top_level"),
             sample_user: visible("sample_user"),
@@ -166,21 +138,21 @@ impl Counters {
             last_seen: visible("last_seen"),
             wrapping: ["sum_latency", "sum_lock_time", "sum_cpu_time"].into_iter().filter_map(visible).collect(),
         });
+
         Ok(Self {
             key: columns.existing(key)?,
             counters,
-            node_labels: node_labels.filter(|column| labels.contains(column)).collect(),
+            node_labels,
             labels,
             main,
             events,
             is_stored: columns.are_all_visible(),
-            drops_idle_rows: is_sampled || table == "database_errors",
+            drops_idle_rows: declared.drops_idle_rows,
             variables,
             first_seen: columns.existing(&["first_seen"])?.pop(),
-            // The agent replaces its own digest with the server's once the statement has completed.
-            movable_key: visible("digest").filter(|_| is_sampled),
-            can_shrink: is_sampled || table == "table_activity",
-            is_from_server: !is_sampled && table != "metrics",
+            movable_key: visible("digest").filter(|_| declared.origin == Origin::Sampling),
+            can_shrink: declared.can_shrink,
+            is_from_server: declared.origin == Origin::Server,
             statements,
             marks: None,
         })

@@ -76,7 +76,7 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
         let why = format!("unknown table history.{name}: the cluster has no samples; run CREATE SAMPLE");
         return Error::Unknown(Named::Table, why);
     }
-    let meant = crate::hints::names::built_in_table(name);
+    let meant = crate::hints::names::built_in_table(view, name);
     let near = match meant.as_deref() {
         // Tables of other schemas have no history, so suggest the current table instead.
         Some(own) => HistoryTable::names(view)

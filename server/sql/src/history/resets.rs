@@ -8,6 +8,7 @@ use unum_catalog::State;
 use unum_catalog::history::{BLOCK_SAMPLES, History, Sample};
 use unum_history::{NodeHistory, Reading, ScanRequest, Store, scan_state};
 use unum_proto::model::{NodeKey, TableName, ValueRef};
+use unum_proto::schemas::counters::{MONOTONIC_TOTALS, UPTIMES};
 
 use super::files;
 use super::functions::is_stored;
@@ -21,10 +22,6 @@ const UPTIME_ERROR_S: f64 = 2.0;
 /// The number of samples to search for resets before the start of an interval. If a table is collected less often than
 /// `status`, a reset appears in it later than in `status`.
 const LOOKBACK_SAMPLES: u64 = BLOCK_SAMPLES;
-
-/// The Redis counters used to detect `CONFIG RESETSTAT`. Redis does not record that command, but nothing else decreases
-/// these counters while the server runs.
-const REDIS_TOTALS: [&str; 3] = ["total_commands_processed", "total_connections_received", "total_net_output_bytes"];
 
 /// The rows in which the agent identifies the server. The baseline changes when the agent sees another server, and the
 /// run with every start. The start time is by the node's clock.
@@ -71,16 +68,17 @@ struct Markers {
     uptime_s: Option<f64>,
     statements_reset: Option<String>,
     other_resets: Vec<(String, String)>,
-    redis_totals: [Option<u64>; REDIS_TOTALS.len()],
+    totals: [Option<u64>; MONOTONIC_TOTALS.len()],
     baseline: Option<String>,
     run: Option<String>,
     started_at_us: Option<i64>,
 }
 
 fn is_marker(name: &str) -> bool {
-    matches!(name, "Uptime" | "uptime_in_seconds" | BASELINE | RUN | STARTED_AT)
+    matches!(name, BASELINE | RUN | STARTED_AT)
+        || UPTIMES.contains(&name)
         || name.ends_with(".stats_reset")
-        || REDIS_TOTALS.contains(&name)
+        || MONOTONIC_TOTALS.contains(&name)
 }
 
 fn markers(item: &NodeHistory) -> impl Iterator<Item = Markers> {
@@ -98,20 +96,20 @@ fn markers(item: &NodeHistory) -> impl Iterator<Item = Markers> {
             uptime_s: None,
             statements_reset: None,
             other_resets: Vec::new(),
-            redis_totals: Default::default(),
+            totals: Default::default(),
             baseline: None,
             run: None,
             started_at_us: None,
         };
         for &(_, name, value) in versions.iter().filter(|(samples, ..)| samples.contains(&reading.sample)) {
             match name {
-                "Uptime" | "uptime_in_seconds" => markers.uptime_s = value.parse().ok(),
+                _ if UPTIMES.contains(&name) => markers.uptime_s = value.parse().ok(),
                 "statements.stats_reset" => markers.statements_reset = Some(value.to_owned()),
                 BASELINE => markers.baseline = Some(value.to_owned()),
                 RUN => markers.run = Some(value.to_owned()),
                 STARTED_AT => markers.started_at_us = value.parse().ok(),
-                _ => match REDIS_TOTALS.iter().position(|total| *total == name) {
-                    Some(position) => markers.redis_totals[position] = value.parse().ok(),
+                _ => match MONOTONIC_TOTALS.iter().position(|total| *total == name) {
+                    Some(position) => markers.totals[position] = value.parse().ok(),
                     None => markers.other_resets.push((name.to_owned(), value.to_owned())),
                 },
             }
@@ -154,9 +152,9 @@ impl Markers {
         // Use the middle of the interval, because the reported reset times come from the database's clock, not the
         // node's.
         let at_us = start.collected_at_us.midpoint(end.collected_at_us);
-        let mut totals = before.redis_totals.iter().zip(&self.redis_totals);
-        let is_redis_reset = restart.is_none() && totals.any(|(old, new)| new.is_some() && new < old);
-        let reset = |cause, happened: bool| (happened || is_redis_reset).then_some(Reset { at_us, cause, samples });
+        let mut totals = before.totals.iter().zip(&self.totals);
+        let have_totals_fallen = restart.is_none() && totals.any(|(old, new)| new.is_some() && new < old);
+        let reset = |cause, happened: bool| (happened || have_totals_fallen).then_some(Reset { at_us, cause, samples });
         let statements = reset(Cause::StatementsReset, has_changed(&before.statements_reset, &self.statements_reset));
         let others = reset(Cause::PartialReset, before.other_resets != self.other_resets);
         let replacement = Reset { at_us: end.collected_at_us, cause: Cause::Replacement, samples };

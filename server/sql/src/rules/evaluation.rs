@@ -67,6 +67,7 @@ impl Engine {
     ) -> BoxFuture<'a, Result<(Change, Vec<String>), Error>> {
         async move {
             if let Change::Restore(builtin) = &mut change {
+                builtin.rules = super::builtin_definitions(view.application)?;
                 builtin.rules.retain(|rule| unum_catalog::level_of_builtin_rule(&rule.name) <= view.state.level());
             }
             let Change::Create(CreateRule { definition: Some(mut definition), or_replace }) = change else {

@@ -65,7 +65,9 @@ impl Inputs {
         }
         let as_of = |name: &str| format!("a rule cannot read view {name}, because it uses AS OF; use schema history");
         for (schema, name) in view.expand_views(named, as_of)? {
-            if let Some(table) = view.system_tables.iter().find(|own| own.schema == schema && own.name == name) {
+            if let Some(table) =
+                crate::system_tables(view.application).find(|own| own.schema == schema && own.name == name)
+            {
                 if inspection::has_findings(table) {
                     let why = format!(
                         "a rule cannot read {schema}.{name}, because it would find its own findings; read the \

@@ -11,6 +11,7 @@ use unum_proto::stored::{CreateRule, DropRule, EnableRule, RuleDefinition, RuleD
 
 use super::history::{DURATIONS, quantity};
 use super::view;
+use crate::Application;
 use crate::Error;
 
 pub(super) type Grammar = fn(&mut Cursor<'_>) -> Result<Change, Error>;
@@ -79,16 +80,18 @@ pub(super) fn acknowledge(statement: &mut Cursor<'_>) -> Result<Change, Error> {
     statement.number("a finding ID").map(Change::Acknowledge)
 }
 
+/// The rules are added when the statement is checked.
 pub(super) fn restore(_: &mut Cursor<'_>) -> Result<Change, Error> {
-    Ok(Change::Restore(RuleDefinitions { rules: builtin_definitions()? }))
+    Ok(Change::Restore(RuleDefinitions::default()))
 }
 
 /// The built-in rules as the catalog stores them.
 ///
 /// # Errors
-/// Never, unless `builtin.sql` does not parse.
-pub fn builtin_definitions() -> Result<Vec<RuleDefinition>, Error> {
-    let mut text = BUILTIN.replace("{expects_pushes}", &NodeDescription::expects_pushes_sql());
+/// Never, unless their text does not parse.
+pub fn builtin_definitions(application: &dyn Application) -> Result<Vec<RuleDefinition>, Error> {
+    let mut text =
+        [BUILTIN, application.rules()].join("\n").replace("{expects_pushes}", &NodeDescription::expects_pushes_sql());
     // A replica of the previous release may evaluate the stored text, and it lacks `IS_MEASURE`.
     for measure in [Measure::Connections, Measure::ConnectionLimit, Measure::ReservedConnections] {
         text = text.replace(&format!("{{{}}}", measure.name()), &measure.sql_list());

@@ -8,7 +8,7 @@ use unum_catalog::{Node, NodeStatus, State};
 use unum_dialect::syntax::names::INSPECTION;
 use unum_proto::model::{NodeDescription, NodeKey, TableName, ValueRef};
 use unum_proto::schemas::SOURCES;
-use unum_proto::schemas::collectors::{CAPABILITY, RUNS};
+use unum_proto::schemas::collectors::{CAPABILITY, RUNS, SOURCE_KINDS};
 use unum_proto::stored::{Collector, CollectorDefinition};
 use unum_proto::typed_rows;
 
@@ -121,8 +121,9 @@ fn reported(state: &State, node: &Node, name: &str, collector: &Collector) -> Op
 
 fn unreported(state: &State, node: &NodeKey) -> Run {
     let sources = pushed_rows::rows(state, node, SOURCES.name, ["kind", "state", "capabilities"]);
-    let mut run = Run::without_result(RunState::Unsupported, "the node has no mysql or postgres source");
-    for source in sources.filter(|source| matches!(source[0], ValueRef::Text("mysql" | "postgres"))) {
+    let mut run =
+        Run::without_result(RunState::Unsupported, format!("the node has no {} source", SOURCE_KINDS.join(" or ")));
+    for source in sources.filter(|source| matches!(source[0], ValueRef::Text(kind) if SOURCE_KINDS.contains(&kind))) {
         run = match source {
             [.., ValueRef::Text(all)] if all.split(", ").any(|one| one == CAPABILITY) => return Run::default(),
             [.., ValueRef::Text(_)] => Run::without_result(

@@ -32,7 +32,6 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::streamed(&rollouts::EVIDENCE, rollouts::evidence_rows),
     Entry::small(&collectors::COLLECTORS),
     Entry::streamed(&collectors::NODES, collectors::node_rows),
-    Entry::stateful(&super::schema_drift::TABLE, super::schema_drift::rows),
 ];
 
 /// Whether a system table shows findings.
@@ -201,8 +200,8 @@ pub(super) fn result_rows(view: &ReadContext) -> RowIter<'_> {
 }
 
 typed_rows! {
-    const TIDB_RULE_COLUMNS;
-    fn tidb_rule_row(definition: &RuleDefinition) {}
+    const SUMMARY_COLUMNS;
+    fn summary_row(definition: &RuleDefinition) {}
     "NAME": Text, "Rule name" => definition.name.as_str();
     "TYPE": Text, "Always inspection" => "inspection";
     "COMMENT": Text, "The rule's hint" => definition.hint.as_str();
@@ -212,9 +211,9 @@ static INSPECTION_RULES: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "inspection_rules",
     comment: "Rules; inspection.rules has their definitions",
-    columns: TIDB_RULE_COLUMNS,
+    columns: SUMMARY_COLUMNS,
     reads: Reads::Nothing,
-    rows: |view| visible_rules(view).map(|(_, definition)| tidb_rule_row(definition)).collect(),
+    rows: |view| visible_rules(view).map(|(_, definition)| summary_row(definition)).collect(),
 };
 
 impl ReadContext {

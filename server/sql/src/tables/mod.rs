@@ -3,9 +3,10 @@
 //! - System tables, one per file, each with commented columns and a function that produces its rows. Those that
 //!   can be large are also listed in `streamed`.
 //! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes.
-//! - [`information_schema`]: MySQL-compatible metadata tables and TiDB's `cluster_*` tables.
+//! - [`information_schema`]: MySQL-compatible metadata tables and Unum's own.
 //! - [`mysql_user`]: the only table in the `mysql` schema.
 //! - `inspection`: rules and findings.
+//! - The system tables of the [`crate::Application`].
 //! - For each sampled table `T`: `history.T`, which `past` resolves.
 //! - Stored views, which `plan::views` expands.
 //!
@@ -29,7 +30,6 @@ pub mod reader;
 pub mod registry;
 pub mod rollouts;
 pub mod scan;
-pub(crate) mod schema_drift;
 pub(crate) mod stored_views;
 mod system_scan;
 pub mod tracking;
@@ -37,3 +37,5 @@ mod truncation;
 pub mod unum;
 mod visibility;
 pub(crate) mod warnings;
+
+pub use self::entry::Entry;

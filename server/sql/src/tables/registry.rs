@@ -2,10 +2,11 @@
 
 use unum_history::{Refused, Reservation};
 
-use super::entry::{Entry, Scan, tables};
+use super::entry::{Entry, Scan};
 use super::information_schema::pushed;
 use super::read_context::{ReadContext, RowIter, SystemTable};
 use super::{information_schema, inspection, mysql_user, unum};
+use crate::Application;
 
 /// Returns these columns of `table.rows`, or `None` if the table is small. `memory` accounts for the iterator's state.
 pub(super) fn streamed_rows<'a>(
@@ -15,7 +16,7 @@ pub(super) fn streamed_rows<'a>(
     equalities: &[(usize, String)],
     memory: &mut Reservation,
 ) -> Result<Option<RowIter<'a>>, Refused> {
-    let entry = LISTS.into_iter().flatten().find(|entry| std::ptr::eq(entry.table, table));
+    let entry = entries(view.application).find(|entry| std::ptr::eq(entry.table, table));
     let whole_rows = match entry.map(|entry| &entry.scan) {
         None | Some(Scan::Small) => return Ok(None),
         Some(Scan::Projected(rows)) => return Ok(Some(rows(view, columns))),
@@ -34,10 +35,14 @@ pub(super) fn project<'a>(rows: RowIter<'a>, columns: &'a [usize]) -> RowIter<'a
 const LISTS: [&[Entry]; 4] =
     [unum::ENTRIES, information_schema::ENTRIES, inspection::ENTRIES, &[Entry::small(&mysql_user::TABLE)]];
 
-const COUNT: usize = LISTS[0].len() + LISTS[1].len() + LISTS[2].len() + LISTS[3].len();
+fn entries(application: &dyn Application) -> impl Iterator<Item = &Entry> {
+    LISTS.into_iter().flatten().chain(application.tables())
+}
 
-/// All system tables.
-pub static SYSTEM_TABLES: &[&SystemTable] = &tables::<COUNT>(&LISTS);
+/// All system tables, including those of the application.
+pub fn system_tables(application: &dyn Application) -> impl Iterator<Item = &'static SystemTable> {
+    entries(application).map(|entry| entry.table)
+}
 
 #[cfg(test)]
 mod tests {
@@ -50,7 +55,8 @@ mod tests {
 
     #[test]
     fn no_pushed_table_can_take_the_name_of_a_system_table() {
-        let own = SYSTEM_TABLES.iter().filter(|table| table.schema == DEFAULT_SCHEMA).map(|table| table.name);
+        let own =
+            system_tables(&crate::NoApplication).filter(|table| table.schema == DEFAULT_SCHEMA).map(|table| table.name);
         // A system table named `cluster_t` would shadow the cluster-wide form of a pushed table `t`, so `t` must be
         // reserved.
         let own: BTreeSet<&str> = own.map(|name| name.strip_prefix(CLUSTER_PREFIX).unwrap_or(name)).collect();
@@ -58,7 +64,7 @@ mod tests {
         // `cluster_node_info`.
         let reserved: BTreeSet<&str> = RESERVED_TABLES.into_iter().filter(|name| *name != "node_infos").collect();
         assert_eq!(own, reserved, "RESERVED_TABLES of proto::model and the registry differ");
-        for table in SYSTEM_TABLES.iter().filter(|table| table.schema == DEFAULT_SCHEMA) {
+        for table in system_tables(&crate::NoApplication).filter(|table| table.schema == DEFAULT_SCHEMA) {
             let refused = table.name.parse::<TableName>().expect_err(table.name).to_string();
             assert!(refused.contains("is reserved"), "{refused}");
         }

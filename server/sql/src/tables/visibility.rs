@@ -49,7 +49,7 @@ impl ReadContext {
     }
 
     /// Returns a pushed table, filtered to the rows that the reader may see. Column-level grants do not suffice.
-    pub(crate) fn table(&self, name: &TableName) -> Option<&Table> {
+    pub fn table(&self, name: &TableName) -> Option<&Table> {
         let table = self.pushed(name)?;
         match self.rights().seen(name.as_str()) {
             TableVisibility::All => Some(table),
@@ -116,7 +116,7 @@ impl ReadContext {
     /// # Errors
     /// If a privilege is missing. The error names it, without revealing whether the table exists.
     pub(crate) fn may_read(&self, schema: &str, name: &str) -> Result<(), Denied> {
-        let own = self.system_tables.iter().find(|table| table.schema == schema && table.name == name);
+        let own = crate::system_tables(self.application).find(|table| table.schema == schema && table.name == name);
         let granted_as = match own {
             Some(table) => table.granted_as(),
             // A view needs no check here, because the tables that it reads are checked when it is expanded.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use unum_catalog::tables::columnar;
 use unum_proto::model::ValueRef;
-use unum_sql::{Error, QueryMemory, SYSTEM_TABLES, SharedMemory};
+use unum_sql::{Error, QueryMemory, SharedMemory};
 
 use super::{Fixture, LIMITS, Replica};
 
@@ -82,7 +82,7 @@ async fn each_row_gets_its_own_increase_when_the_result_spans_several_batches() 
 #[tokio::test]
 async fn system_table_scans_return_the_same_rows_as_the_table_row_builders() {
     let (fixture, memory) = (Fixture::new(LIMITS), QueryMemory::new(LIMITS.memory_bytes, CancellationToken::new()));
-    for table in SYSTEM_TABLES {
+    for table in unum_sql::system_tables(&unum_databases::Databases) {
         let (sql, expected) =
             (format!("SELECT * FROM {}.`{}`", table.schema, table.name), (table.rows)(&fixture.view()));
         let mut rows = fixture.stream(&sql, &memory).await.unwrap();

@@ -12,7 +12,7 @@ use self::fleet::Fleet;
 /// The built-in rules, except for two that need a running replica. The integration tests `analysis` and `rollouts`
 /// cover those two.
 fn builtin() -> Vec<RuleDefinition> {
-    let mut rules = unum_sql::rules::builtin_definitions().unwrap();
+    let mut rules = unum_sql::rules::builtin_definitions(&unum_databases::Databases).unwrap();
     rules.retain(|rule| !["incident", "rollout_stopped"].contains(&rule.name.as_str()));
     rules
 }

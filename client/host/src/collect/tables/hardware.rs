@@ -19,6 +19,8 @@ use crate::collect::{files, proc};
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "hardware",
     comment: "Host hardware: CPU, memory, disks, network interfaces and mainboard",
+    key: Some(unum_proto::schemas::DEVICE_KEY),
+    counters: None,
     columns: &[
         ("device_type", DataType::Text, "Device type: cpu, memory, disk, net, block, product, board, chassis or bios"),
         ("device_name", DataType::Text, "Device name, such as cpu, sda1 or eth0"),

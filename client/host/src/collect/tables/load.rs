@@ -20,6 +20,8 @@ use crate::collect::{files, platform};
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "load",
     comment: "Host load: CPU, memory, network, disks and pressure stall information",
+    key: Some(unum_proto::schemas::DEVICE_KEY),
+    counters: None,
     columns: &[
         ("device_type", DataType::Text, "Device type: cpu, memory, net, io, disk or psi"),
         ("device_name", DataType::Text, "Device name, such as usage, virtual, eth0 or sda"),

@@ -36,6 +36,8 @@ typed_rows! {
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "processes",
     comment: "Top processes on the host, ranked by CPU time, then memory",
+    key: None,
+    counters: None,
     columns: COLUMNS,
 };
 

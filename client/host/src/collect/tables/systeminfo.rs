@@ -14,6 +14,8 @@ use crate::collect::files;
 pub(in crate::collect) const TABLE: PublishedTable = PublishedTable {
     name: "systeminfo",
     comment: "Host system settings: kernel parameters, operating system and time zone",
+    key: Some(unum_proto::schemas::SYSTEM_KEY),
+    counters: None,
     columns: &[
         ("system_type", DataType::Text, "Always the value system"),
         ("system_name", DataType::Text, "Category: sysctl, kernel or os"),

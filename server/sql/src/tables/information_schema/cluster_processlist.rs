@@ -3,7 +3,7 @@
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas;
 
-use super::pushed::{self, Column, tidbs};
+use super::pushed::{self, Column, with_instance};
 use crate::tables::read_context::{Reads, SystemTable};
 
 /// Statements running on each node, as of its last push.
@@ -17,7 +17,7 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 /// TiDB's columns, in its order and case.
-pub(super) const COLUMNS: [Column; 18] = tidbs(
+pub(super) const COLUMNS: [Column; 18] = with_instance(
     [
         "INSTANCE",
         "ID",

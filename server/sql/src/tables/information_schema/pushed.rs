@@ -19,10 +19,10 @@ pub fn instance(node: &Node) -> &str {
 }
 
 /// A column: its name, type and comment.
-pub(crate) type Column = (&'static str, DataType, &'static str);
+pub type Column = (&'static str, DataType, &'static str);
 
 /// Builds INSTANCE followed by the named columns of `pushed`, in TiDB's spelling. An unknown name is a compile error.
-pub(crate) const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Columns) -> [Column; N] {
+pub const fn with_instance<const N: usize>(names: [&'static str; N], pushed: Columns) -> [Column; N] {
     let mut columns = [INSTANCE; N];
     let mut at = 1;
     while at < N {
@@ -33,11 +33,11 @@ pub(crate) const fn tidbs<const N: usize>(names: [&'static str; N], pushed: Colu
 }
 
 /// The column that names a row's node.
-pub(crate) const INSTANCE: Column =
+pub const INSTANCE: Column =
     ("INSTANCE", DataType::Text, "The node's instance label, or its ID if the label is not set");
 
 /// Returns the pushed column `source`, renamed to TiDB's `name`. It is a compile error if `pushed` has no such column.
-pub(crate) const fn renamed(name: &'static str, source: &str, pushed: Columns) -> Column {
+pub const fn renamed(name: &'static str, source: &str, pushed: Columns) -> Column {
     let mut found = 0;
     while !source.eq_ignore_ascii_case(pushed[found].0) {
         found += 1;
@@ -46,10 +46,10 @@ pub(crate) const fn renamed(name: &'static str, source: &str, pushed: Columns) -
 }
 
 /// TiDB's name of a column, and the pushed column that fills it.
-pub(crate) type Mapping = (&'static str, &'static str);
+pub type Mapping = (&'static str, &'static str);
 
 /// Builds TiDB's column definitions by renaming the columns of `pushed` according to `mapping`.
-pub(crate) const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Columns) -> [Column; N] {
+pub const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Columns) -> [Column; N] {
     let (mut columns, mut at) = ([INSTANCE; N], 0);
     while at < N {
         if !mapping[at].0.eq_ignore_ascii_case(INSTANCE.0) {
@@ -61,17 +61,12 @@ pub(crate) const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Column
 }
 
 /// Projects all nodes' rows of the pushed table `name` onto `columns`. TYPE and INSTANCE come from the node.
-pub(crate) fn rows(view: &ReadContext, name: &str, columns: Columns) -> Vec<Row> {
+pub fn rows(view: &ReadContext, name: &str, columns: Columns) -> Vec<Row> {
     mapped_rows(view, name, columns, &[]).collect()
 }
 
 /// Like [`rows`], but lazy; `mapping` names the pushed columns.
-pub(crate) fn mapped_rows<'a>(
-    view: &'a ReadContext,
-    name: &str,
-    columns: &[Column],
-    mapping: &[Mapping],
-) -> RowIter<'a> {
+pub fn mapped_rows<'a>(view: &'a ReadContext, name: &str, columns: &[Column], mapping: &[Mapping]) -> RowIter<'a> {
     let table = name.parse::<TableName>().ok().and_then(|name| view.table(&name));
     let Some(table) = table else { return Box::new(std::iter::empty()) };
     let position = |(name, ..): &Column| {

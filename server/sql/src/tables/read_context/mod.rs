@@ -22,20 +22,20 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 pub(crate) use self::display::shown;
 pub use self::display::{SHOWN_AS, column_type, type_name};
 pub use self::live::{AlarmRow, Live, ReplicaRow};
-pub(crate) use self::system_table::RowIter;
-pub use self::system_table::{Columns, Reads, SystemTable};
+pub use self::system_table::{Columns, Reads, RowIter, SystemTable};
 pub(crate) use self::view_columns::stored_type;
 use super::collectors::lacks_result;
 use super::information_schema::pushed_audit_log;
 use super::reader::Reader;
+use crate::Application;
 use crate::Limits;
 use crate::history::HistoryTable;
 
 /// The data that a statement reads: one catalog revision, plus the serving replica's local state.
 #[derive(Debug)]
 pub struct ReadContext {
-    /// The tables whose rows the server generates.
-    pub system_tables: &'static [&'static SystemTable],
+    /// What extends the catalog's own tables and rules.
+    pub application: &'static dyn Application,
     /// The catalog at the revision being read.
     pub state: Arc<State>,
     /// The serving replica's node key. A table without the `cluster_` prefix has only this node's rows.
@@ -185,7 +185,7 @@ impl ReadContext {
 
     /// Lists the tables that the user can see, in all schemas.
     pub(crate) fn list(&self) -> Vec<Listed<'_>> {
-        let system = self.system_tables.iter().filter(|table| table.is_seen_by(&self.reader));
+        let system = crate::system_tables(self.application).filter(|table| table.is_seen_by(&self.reader));
         let system = system.map(|table| Listed {
             schema: table.schema,
             name: table.name.to_owned(),
@@ -235,7 +235,9 @@ impl ReadContext {
 
     pub(crate) fn source(&self, schema: &str, name: &str) -> Option<Source<'_>> {
         // Compare the table name before the schema, because most names differ in length and so need no byte comparison.
-        if let Some(table) = self.system_tables.iter().find(|table| table.name == name && table.schema == schema) {
+        if let Some(table) =
+            crate::system_tables(self.application).find(|table| table.name == name && table.schema == schema)
+        {
             return table.is_seen_by(&self.reader).then_some(Source::System(table));
         }
         if schema == HISTORY {
@@ -323,7 +325,7 @@ impl ReadContext {
         let mut warnings = self.local_table_warnings(tables);
         let findings = self.finding_warnings(tables).into_iter();
         warnings.extend(findings.map(|message| Diagnostic::new(DiagnosticCode::FindingsIncomplete, message)));
-        warnings.extend(super::schema_drift::warning(self, tables));
+        warnings.extend(self.application.warning(self, tables));
         warnings.extend(self.overdue_warnings(tables));
         warnings.extend(self.truncation_warnings(tables));
         if nodes_up != nodes_total {

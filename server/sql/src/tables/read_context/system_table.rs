@@ -13,7 +13,7 @@ use super::display::SHOWN_AS;
 pub type Columns = &'static [(&'static str, DataType, &'static str)];
 
 /// The rows of a system table, built on demand.
-pub(crate) type RowIter<'a> = Box<dyn Iterator<Item = Row> + Send + 'a>;
+pub type RowIter<'a> = Box<dyn Iterator<Item = Row> + Send + 'a>;
 
 /// A table whose rows the server generates.
 #[derive(Debug)]

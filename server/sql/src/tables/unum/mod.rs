@@ -12,11 +12,7 @@ pub mod replicas;
 #[allow(clippy::module_inception)]
 pub mod tables;
 
-use super::entry::{self, Entry};
-use super::read_context::SystemTable;
-
-/// The tables of this module.
-pub const TABLES: &[&SystemTable] = &entry::tables::<{ ENTRIES.len() }>(&[ENTRIES]);
+use super::entry::Entry;
 
 /// The registry entries of this module's tables.
 pub(super) const ENTRIES: &[Entry] = &[

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use unum_catalog::State;
-use unum_catalog::settings::{ConfigRow, Database, Desired, Setting, TargetState, config_row, config_rows};
+use unum_catalog::settings::{ConfigRow, Desired, Setting, TargetState, config_row, config_rows};
 use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_history::{Refused, Reservation};
 use unum_proto::model::secrets::is_secret;
@@ -11,7 +11,6 @@ use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, MASK, NodeKey, Ro
 use unum_proto::typed_rows;
 
 use super::changes::is_failed;
-use super::per_node::is_comparable;
 use super::{shown, wanted};
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
@@ -75,8 +74,8 @@ fn comparable(view: &ReadContext) -> impl Iterator<Item = (&NodeKey, BTreeMap<&s
     let state: &State = &view.state;
     state.config.since.keys().filter(move |node| view.shows_settings_of(&TABLE, node)).filter_map(move |node| {
         let mut settings = config_rows(state, node)?;
-        let (database, hostname) = (Database::of(state, node), settings.get("hostname").and_then(|row| row.value));
-        settings.retain(|key, row| !row.secret && is_comparable(database, hostname, key, row.value));
+        view.application.retain_comparable(state, node, &mut settings);
+        settings.retain(|_, row| !row.secret);
         Some((node, settings))
     })
 }

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use unum_catalog::settings::{Database, config_rows};
+use unum_catalog::settings::config_rows;
 use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::secrets::is_secret;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, NodeKey};
 use unum_proto::typed_rows;
 
-use super::per_node::is_per_node;
 use super::shown;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
@@ -56,9 +55,7 @@ pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
         let past = config.spans.get(node);
         let mut keys: BTreeSet<&str> = now.keys().copied().collect();
         keys.extend(past.into_iter().flatten().map(|((key, _), _)| key.as_str()));
-        if Database::of(&view.state, node).is_some() {
-            keys.retain(|key| !is_per_node(key));
-        }
+        keys.retain(|key| !view.application.is_node_state(&view.state, node, key));
         keys.into_iter().flat_map(move |key| {
             let mut rows = Vec::new();
             let secret = is_secret(key) || now.get(key).is_some_and(|row| row.secret);

@@ -4,7 +4,6 @@ pub mod change_nodes;
 pub mod changes;
 pub mod drift;
 pub mod history;
-mod per_node;
 mod preview;
 pub(crate) mod services;
 

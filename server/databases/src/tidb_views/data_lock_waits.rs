@@ -3,12 +3,11 @@
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Value;
 use unum_proto::schemas::current::LOCK_WAITS;
-
-use super::pushed::{Column, Mapping, mapped, mapped_rows};
-use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
+use unum_sql::tables::information_schema::pushed::{Column, Mapping, mapped, mapped_rows};
+use unum_sql::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// The rows of `lock_waits` that have TiDB's transaction IDs.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "data_lock_waits",
     comment: "TiDB transactions waiting for locks; cluster_lock_waits covers all databases",

@@ -2,15 +2,17 @@
 //!
 //! A Unum client is not connected to any one database, so each has the rows of its `cluster_` table, without `INSTANCE`.
 
+use unum_sql::tables::information_schema::pushed;
+use unum_sql::tables::read_context::SystemTable;
+
 use super::{
-    cluster_deadlocks, cluster_memory_usage, cluster_slow_query, cluster_statements_summary, cluster_tidb_trx, pushed,
+    cluster_deadlocks, cluster_memory_usage, cluster_slow_query, cluster_statements_summary, cluster_tidb_trx,
 };
-use crate::tables::read_context::SystemTable;
 
 macro_rules! unprefixed {
     ($($table:ident: $name:literal of $cluster:expr;)+) => {$(
         #[doc = concat!("`cluster_", $name, "` without `INSTANCE`.")]
-        pub static $table: SystemTable = SystemTable {
+        pub(super) static $table: SystemTable = SystemTable {
             name: $name,
             comment: concat!("The rows of cluster_", $name, ", without INSTANCE"),
             columns: $cluster.columns.split_at(1).1,

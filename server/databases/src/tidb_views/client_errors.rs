@@ -3,12 +3,11 @@
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Value;
 use unum_proto::schemas::workload::CLIENT_ERRORS;
-
-use super::pushed::{Column, mapped_rows, renamed};
-use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
+use unum_sql::tables::information_schema::pushed::{Column, mapped_rows, renamed};
+use unum_sql::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// Errors and warnings returned to clients, per TiDB node and error.
-pub static GLOBAL: SystemTable = SystemTable {
+pub(super) static GLOBAL: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "client_errors_summary_global",
     comment: "Errors and warnings returned to clients; one row per TiDB node and error",
@@ -18,7 +17,7 @@ pub static GLOBAL: SystemTable = SystemTable {
 };
 
 /// Errors and warnings returned to clients, per TiDB node, user and error.
-pub static BY_USER: SystemTable = SystemTable {
+pub(super) static BY_USER: SystemTable = SystemTable {
     name: "client_errors_summary_by_user",
     comment: "Errors and warnings returned to clients; one row per TiDB node, user and error",
     columns: &USER_COLUMNS,
@@ -27,7 +26,7 @@ pub static BY_USER: SystemTable = SystemTable {
 };
 
 /// Errors and warnings returned to clients, per TiDB node, client host and error.
-pub static BY_HOST: SystemTable = SystemTable {
+pub(super) static BY_HOST: SystemTable = SystemTable {
     name: "client_errors_summary_by_host",
     comment: "Errors and warnings returned to clients; one row per TiDB node, client host and error",
     columns: &HOST_COLUMNS,

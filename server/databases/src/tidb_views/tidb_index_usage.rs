@@ -2,12 +2,11 @@
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas::workload::INDEX_USAGE;
-
-use super::pushed::{Column, Mapping, mapped, mapped_rows};
-use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
+use unum_sql::tables::information_schema::pushed::{Column, Mapping, mapped, mapped_rows};
+use unum_sql::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// Index usage, with the node of each row.
-pub static CLUSTER: SystemTable = SystemTable {
+pub(super) static CLUSTER: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_tidb_index_usage",
     comment: "Reads per index on each node",
@@ -17,7 +16,7 @@ pub static CLUSTER: SystemTable = SystemTable {
 };
 
 /// Index usage, without the node column.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     name: "tidb_index_usage",
     comment: "The rows of cluster_tidb_index_usage, without INSTANCE",
     columns: CLUSTER.columns.split_at(1).1,

@@ -2,12 +2,11 @@
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas;
-
-use super::pushed::{self, Column, tidbs};
-use crate::tables::read_context::{Reads, SystemTable};
+use unum_sql::tables::information_schema::pushed::{self, Column, with_instance};
+use unum_sql::tables::read_context::{Reads, SystemTable};
 
 /// The slow statements of every node.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_slow_query",
     comment: "Slow queries of each node",
@@ -17,7 +16,7 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 /// TiDB's columns, in its order and case.
-const COLUMNS: [Column; 84] = tidbs(
+const COLUMNS: [Column; 84] = with_instance(
     [
         "INSTANCE",
         "Time",

@@ -3,12 +3,12 @@
 //! Each server has its own units and aliases, so only the server can tell what a value means. The catalog rejects only
 //! values that cannot be valid, and the node reports the canonical form of the others (see `details`).
 //!
-//! `apply` uses these rules from feature level 2 on. They are part of the data format.
+//! `apply` uses these rules from feature level 2 on, so they are part of the data format. They stay in force at the newest
+//! level, because an agent's push says only which kind of source it reads.
 
 use unum_proto::model::config::parse_boolean;
 use unum_proto::model::{ConfigType, NodeKey, TableName, ValueRef};
 
-use super::rows::{config_row, config_rows};
 use crate::State;
 
 /// Enumeration values that PostgreSQL accepts but omits from `pg_settings.enumvals`.
@@ -40,12 +40,12 @@ impl Database {
     }
 
     /// [`Database::of`], if the feature level allows `apply` to depend on it.
-    pub(super) fn in_apply(state: &State, node: &NodeKey) -> Option<Self> {
+    pub(crate) fn in_apply(state: &State, node: &NodeKey) -> Option<Self> {
         Self::of(state, node).filter(|_| state.apply_rules().knows_databases())
     }
 
     /// Whether the server may accept a value that fails [`ConfigType::check`].
-    pub(super) fn may_accept(self, data_type: &ConfigType, value: &str) -> bool {
+    pub(crate) fn may_accept(self, data_type: &ConfigType, value: &str) -> bool {
         let value = value.trim().to_ascii_lowercase();
         match (self, data_type) {
             // Redis does not declare types. The agent infers them from the current values.
@@ -62,17 +62,5 @@ impl Database {
                 parse_boolean(&value).is_some() || POSTGRES_ALIASES.contains(&value.as_str())
             }
         }
-    }
-}
-
-impl State {
-    /// The published name of a node's setting. Database settings match regardless of case, and `-` matches `_`.
-    pub fn config_key<'a>(&'a self, node: &NodeKey, key: &'a str) -> Option<&'a str> {
-        if config_row(self, node, key).is_some() {
-            return Some(key);
-        }
-        Database::of(self, node)?;
-        let fold = |byte: u8| if byte == b'-' { b'_' } else { byte.to_ascii_lowercase() };
-        config_rows(self, node)?.into_keys().find(|own| own.bytes().map(fold).eq(key.bytes().map(fold)))
     }
 }

@@ -4,12 +4,11 @@
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas;
-
-use super::pushed::{self, Column, tidbs};
-use crate::tables::read_context::{Reads, SystemTable};
+use unum_sql::tables::information_schema::pushed::{self, Column, with_instance};
+use unum_sql::tables::read_context::{Reads, SystemTable};
 
 /// The statements of every node by digest.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_statements_summary",
     comment: "Statement statistics of each node, by digest",
@@ -19,7 +18,7 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 /// Statement statistics of each TiDB node for the previous window, by digest.
-pub static HISTORY: SystemTable = SystemTable {
+pub(super) static HISTORY: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_statements_summary_history",
     comment: "Statement statistics of each TiDB node for the previous window, by digest",
@@ -29,7 +28,7 @@ pub static HISTORY: SystemTable = SystemTable {
 };
 
 /// TiDB's columns, in its order and case.
-const COLUMNS: [Column; 109] = tidbs(
+const COLUMNS: [Column; 109] = with_instance(
     [
         "INSTANCE",
         "SUMMARY_BEGIN_TIME",

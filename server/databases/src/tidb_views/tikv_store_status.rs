@@ -4,13 +4,13 @@ use serde_json::{Map, json};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{DataType, Value};
 use unum_proto::schemas::current::PD_STORES;
+use unum_sql::tables::information_schema::pushed::{Column, Mapping, mapped, mapped_rows};
+use unum_sql::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 use super::cluster_info::uptime;
-use super::pushed::{Column, Mapping, mapped, mapped_rows};
-use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 /// The rows of `pd_stores`.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "tikv_store_status",
     comment: "TiKV and TiFlash stores; cluster_pd_stores has the sizes in bytes",

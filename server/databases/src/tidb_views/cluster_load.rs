@@ -1,12 +1,13 @@
 //! `information_schema.cluster_load`: the load on each node's host (TiDB-compatible).
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
+use unum_sql::tables::information_schema::pushed;
+use unum_sql::tables::read_context::{Reads, SystemTable};
 
-use super::{cluster_hardware, pushed};
-use crate::tables::read_context::{Reads, SystemTable};
+use super::cluster_hardware;
 
 /// Host load of each node.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_load",
     comment: "Host load of each node",

@@ -18,6 +18,7 @@ use std::time::Instant;
 use futures::future::BoxFuture;
 use unum_catalog::rules::INCIDENT_RULE;
 use unum_common::clock;
+use unum_proto::schemas::current::{MEMORY_CONSUMERS, SOURCE_PROBLEMS, TABLE_DEFINITIONS};
 use unum_report::model::Caveat;
 use unum_report::{Nodes, Reference, Request, Screening, Timestamp};
 use unum_sql::analysis::{Analysis, Analyzer, Caller, Subject};
@@ -26,7 +27,6 @@ use unum_sql::{Engine, Error};
 
 use self::periods::Timeline;
 use self::queries::Queries;
-pub use self::queries::records_of;
 use self::rows::{Incident, Outcome};
 
 #[derive(Debug, Clone)]
@@ -49,6 +49,13 @@ impl Analyzer for ReportAnalyzer {
 
     fn tables(&self) -> &'static [&'static str] {
         unum_report::TABLES
+    }
+
+    /// Declaring these would hide findings from readers with older grants, and a finding stores nothing that only they
+    /// have: `source_problems` restates `sources`, `memory_consumers` gives only a detail, and a cause from
+    /// `table_definitions` restates its event.
+    fn optional_tables(&self) -> &'static [&'static str] {
+        &[SOURCE_PROBLEMS.name, MEMORY_CONSUMERS.name, TABLE_DEFINITIONS.name]
     }
 
     fn analyze<'a>(&'a self, subject: &'a Subject, caller: &'a Caller) -> BoxFuture<'a, Result<Analysis, Error>> {

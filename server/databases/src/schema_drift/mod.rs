@@ -12,10 +12,10 @@ use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey, Row, TableName, Val
 use unum_proto::schemas::current::TABLE_DEFINITIONS;
 use unum_proto::schemas::definition::MATERIALIZED_VIEW;
 use unum_proto::typed_rows;
+use unum_sql::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 use self::comparison::{Definition, Drift};
 use self::groups::{Group, Server};
-use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;

@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use arrow::array::RecordBatch;
 use async_trait::async_trait;
-use unum_proto::model::{ReplicaId, ResultFooter, ResultHeader};
 use unum_report::model::Diagnosis;
-use unum_report::{Failure, Record, Request, Rows, Screening, Sql, Timestamp};
-use unum_sdk::QueryResult;
+use unum_report::records_of;
+use unum_report::{Failure, Request, Rows, Screening, Sql, Timestamp};
 use unum_sql::analysis::Caller;
 use unum_sql::{Engine, Error, Named};
 
@@ -38,20 +36,6 @@ impl Queries<'_> {
             },
         )
     }
-}
-
-/// Converts rows through the SDK, so that their values equal those of `unum report`.
-pub fn records_of(batch: RecordBatch) -> Result<Vec<Record>, String> {
-    let header = ResultHeader { revision: 0, replica: ReplicaId::from(0), nodes_up: 0, nodes_total: 0 };
-    let footer = ResultFooter { rows: 0, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
-    let result = QueryResult::from_batch(header, footer, batch);
-    let mut records = Vec::new();
-    for row in result.rows() {
-        let names = result.schema.fields().iter().map(|field| field.name());
-        let cells: Result<_, _> = names.map(|name| row.get(name).map(|cell| (name.clone(), cell))).collect();
-        records.push(Record(cells.map_err(|error| error.to_string())?));
-    }
-    Ok(records)
 }
 
 #[async_trait]

@@ -2,9 +2,8 @@
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::DataType;
-
-use super::pushed;
-use crate::tables::read_context::{Columns, Reads, SystemTable};
+use unum_sql::tables::information_schema::pushed;
+use unum_sql::tables::read_context::{Columns, Reads, SystemTable};
 
 /// TiDB's columns for per-device tables.
 pub(super) const COLUMNS: Columns = &[
@@ -17,7 +16,7 @@ pub(super) const COLUMNS: Columns = &[
 ];
 
 /// Host hardware of each node.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_hardware",
     comment: "Host hardware of each node",

@@ -1,6 +1,6 @@
 //! Settings that are expected to differ between the nodes of a type.
 
-use unum_catalog::settings::Database;
+use unum_catalog::Database;
 
 /// Settings that are expected to differ between nodes: node identities and replication positions.
 const PER_NODE: [&str; 30] = [

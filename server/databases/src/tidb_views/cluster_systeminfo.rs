@@ -2,12 +2,11 @@
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::DataType;
-
-use super::pushed;
-use crate::tables::read_context::{Reads, SystemTable};
+use unum_sql::tables::information_schema::pushed;
+use unum_sql::tables::read_context::{Reads, SystemTable};
 
 /// Operating system settings of each node.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_systeminfo",
     comment: "Operating system settings of each node",

@@ -4,9 +4,8 @@ use unum_catalog::{Node, NodeStatus, Publisher};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{TableName, ValueRef};
 use unum_proto::typed_rows;
-
-use super::pushed;
-use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
+use unum_sql::tables::information_schema::pushed;
+use unum_sql::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
@@ -29,7 +28,7 @@ typed_rows! {
 }
 
 /// Every node that is not removed.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_info",
     comment: "All nodes except removed ones",

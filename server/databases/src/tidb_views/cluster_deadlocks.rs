@@ -2,12 +2,11 @@
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::schemas;
-
-use super::pushed::{self, Column, tidbs};
-use crate::tables::read_context::{Reads, SystemTable};
+use unum_sql::tables::information_schema::pushed::{self, Column, with_instance};
+use unum_sql::tables::read_context::{Reads, SystemTable};
 
 /// Recent deadlocks on each TiDB node.
-pub static TABLE: SystemTable = SystemTable {
+pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "cluster_deadlocks",
     comment: "Recent deadlocks on each TiDB node",
@@ -17,7 +16,7 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 /// TiDB's columns, in its order and case.
-const COLUMNS: [Column; 10] = tidbs(
+const COLUMNS: [Column; 10] = with_instance(
     [
         "INSTANCE",
         "DEADLOCK_ID",
