@@ -15,6 +15,7 @@ use unum_sdk::config::{
     CONFIG_TABLE, ConfigEntry, ConfigOutcome, ConfigRequest, ConfigType, PushRequest, PushRequests, SettingFacts,
     config_table, config_table_with_facts, push_requests,
 };
+use unum_sdk::config::{ConfigUpdate, ReportDetails};
 use unum_sdk::{Error, Invalid, TableSnapshot};
 
 use super::config_file;
@@ -156,17 +157,18 @@ impl AgentConfig {
             config_file::start(node, setter, &path, keys, ask, state_dir);
             return Ok(Some(Self { source, timeout, commands, known, published: None, asked }));
         }
-        let apply = move |requests: Vec<ConfigRequest>| {
+        let apply = move |updates: Vec<ConfigUpdate>| {
+            let requests = updates.into_iter().map(|update| update.request).collect();
             let (setter, ask, keys) = (setter.clone(), ask.clone(), keys.clone());
             async move {
                 let outcomes = keys.set(requests, async |settable| setter.set(&settable).await).await;
                 // Push the new rows before reporting the outcome, so that a reader who sees "applied" also sees the new
                 // value.
                 ask.request_push().await;
-                outcomes
+                outcomes.into_iter().map(|outcome| (outcome, ReportDetails::default())).collect()
             }
         };
-        node.set_with(move |publisher| publisher.on_config_changes(apply));
+        node.set_with(move |publisher| publisher.on_config_updates(apply));
         Ok(Some(Self { source, timeout, commands, known, published: None, asked }))
     }
 

@@ -95,7 +95,7 @@ impl Settings {
         let changed = self.0.iter().filter(|slot| slot.may_be_changed()).map(|slot| slot.key.clone()).collect();
         let node = Arc::clone(shared);
         let on_applied = move || node.set_settings_origin(SettingsOrigin::Cluster);
-        (!self.is_empty()).then(|| publisher.on_settings(changed, apply, reset, on_applied))
+        (!self.is_empty()).then(|| publisher.subscribe_for_node(changed, apply, reset, on_applied))
     }
 
     /// Starts the changes for which the OS has refused a thread. Their outcomes count as late.

@@ -32,7 +32,7 @@ impl Publisher {
         Fut: Future<Output = ConfigOutcome> + Send + 'static,
     {
         let apply = Arc::new(apply);
-        self.on_config_changes(move |requests| {
+        self.on_config_updates(without_details(move |requests| {
             let apply = Arc::clone(&apply);
             async move {
                 let mut outcomes = Vec::with_capacity(requests.len());
@@ -41,22 +41,11 @@ impl Publisher {
                 }
                 outcomes
             }
-        })
+        }))
     }
 
-    /// Like [`Publisher::on_config`], but passes all keys of a change to `apply` at once. `apply` must return one
-    /// outcome per request, in order.
-    #[must_use = "dropping it ends the subscription"]
-    pub fn on_config_changes<F, Fut>(&self, apply: F) -> Subscription
-    where
-        F: Fn(Vec<ConfigRequest>) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Vec<ConfigOutcome>> + Send + 'static,
-    {
-        self.on_config_updates(without_details(apply))
-    }
-
-    /// Like [`Publisher::on_config_changes`], for a node that publishes values in its own spelling or persists them as
-    /// overrides. See [`ReportDetails`].
+    /// Like [`Publisher::on_config`], but passes all keys of a change to `apply` at once. `apply` must return one outcome
+    /// per update, in order. With [`ReportDetails`], a node can report its own spelling of a value, or an override.
     #[must_use = "dropping it ends the subscription"]
     pub fn on_config_updates<F, Fut>(&self, apply: F) -> Subscription
     where
@@ -78,7 +67,7 @@ impl Publisher {
         Subscription::start_transactions(endpoints, node, self.timeout, &self.backoff, handler, pushes)
     }
 
-    /// Like [`Publisher::on_config_changes`], for settings that start at their defaults whenever the program starts.
+    /// Like [`Publisher::on_config_updates`], for settings that start at their defaults whenever the program starts.
     ///
     /// `apply` also receives the values that an earlier process has applied and, once the node has published its
     /// settings, those that it inherits from its type. It may receive a value again. `reset` receives the keys that no
@@ -102,12 +91,13 @@ impl Publisher {
         self.subscribe_in_memory(changed, apply, Arc::new(move |keys| Box::pin(reset(keys))), None)
     }
 
-    /// Like [`Publisher::on_config_in_memory`], for settings that depend on each other. `apply` receives the values of
-    /// all changes together, and `on_applied` is called whenever the node has caught up with the cluster.
+    /// For `unum-node`: like [`Publisher::on_config_in_memory`], but `apply` receives the values of all changes together,
+    /// and `on_applied` is called whenever the node has caught up with the cluster.
     ///
     /// The subscription belongs to the present lease, so subscribe again after each registration.
+    #[doc(hidden)]
     #[must_use = "dropping it ends the subscription"]
-    pub fn on_settings<F, Fut, R, ResetFut>(
+    pub fn subscribe_for_node<F, Fut, R, ResetFut>(
         &self,
         changed: Vec<String>,
         apply: F,

@@ -1,7 +1,6 @@
 //! Benchmark clients for each query protocol.
 //!
-//! Each receives the complete result and checks its encoding, without creating an object per row or value. This module
-//! adds no retries.
+//! Each receives the complete result and checks its encoding. This module adds no retries.
 
 mod http;
 mod mysql;
