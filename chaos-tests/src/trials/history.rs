@@ -75,7 +75,7 @@ async fn spark_reads_two_clusters_from_s3(_: u64) -> anyhow::Result<()> {
         }
     }
 
-    let script = &source_path("chaos-tests/tests/compat/export/spark.py");
+    let script = &source_path("chaos-tests/tests/history/export/spark.py");
     let args = ["--master", "local-cluster[2,1,1024]", "--packages", HADOOP_AWS, script, &address];
     let output = run(Path::new("spark-submit"), &args, "")?;
     let result = output.stdout.lines().find_map(|line| line.strip_prefix("result: "));

@@ -119,7 +119,7 @@ async fn record(path: &Path) -> anyhow::Result<()> {
         sessions.push(sqllogictest::parse_file::<DefaultColumnType>(file)?.into_iter().filter_map(sql).collect());
     }
     let of_clients =
-        include_str!("../compat/mysql_clients/statements.tsv").lines().filter_map(|line| line.split_once('\t'));
+        include_str!("../clients/mysql_clients/statements.tsv").lines().filter_map(|line| line.split_once('\t'));
     sessions.extend(of_clients.map(|(_, sql)| vec![sql.to_owned()]));
 
     let (cluster, mut text) = (start().await?, String::new());

@@ -1,4 +1,4 @@
-"""Fixtures for the secured replica that `cargo test --workspace --test compat integrations -- --ignored` starts."""
+"""Fixtures for the secured replica that `cargo test --workspace --test areas integrations -- --ignored` starts."""
 
 import os
 import time

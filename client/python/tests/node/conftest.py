@@ -1,4 +1,4 @@
-"""Fixtures for the replicas that `cargo test --workspace --test compat python_node -- --ignored` provides."""
+"""Fixtures for the replicas that `cargo test --workspace --test areas python_node -- --ignored` provides."""
 
 import os
 import re

@@ -1,0 +1,6 @@
+//! SET CONFIG and rollouts.
+
+mod config_files;
+mod fleet_config;
+mod rollouts;
+mod rollouts_guard;

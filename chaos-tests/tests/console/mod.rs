@@ -1,0 +1,4 @@
+//! The web console, in a browser.
+
+mod browser;
+mod console_api;

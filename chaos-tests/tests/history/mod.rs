@@ -1,0 +1,6 @@
+//! Samples, totals and exports.
+
+mod export;
+mod history_retention;
+mod history_totals;
+mod samples;

@@ -1,0 +1,5 @@
+//! Rules, findings and alerts.
+
+mod alertmanager;
+mod findings;
+mod webhooks;

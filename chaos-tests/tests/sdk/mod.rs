@@ -1,0 +1,12 @@
+//! The Rust and Python SDKs, and the publisher protocol.
+
+mod client;
+mod fleet;
+mod follow;
+mod go_example;
+mod integrations;
+mod one_address;
+mod publishing;
+mod python_node;
+mod sdk_node;
+mod watch;

@@ -1,0 +1,13 @@
+//! The query engine.
+
+mod answers;
+mod diagnostics;
+mod exhaustion;
+mod large_results;
+mod mysql_answers;
+mod queries;
+mod query_memory;
+mod slt;
+mod snapshot_transactions;
+mod statements;
+mod views;
