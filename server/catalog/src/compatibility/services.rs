@@ -225,3 +225,13 @@ fn finalizing_changes_no_running_value_after_any_history() {
         assert_eq!(processes.each_mut().map(|process| followed(log, process)), before, "seed {seed}");
     }
 }
+
+#[test]
+fn invariant_check_finds_values_whose_changes_are_lost() {
+    let mut recorder = Recorder::unrecorded(FeatureLevel::NEWEST);
+    value_survives_deploys_that_reject_it(&mut recorder);
+    assert_eq!(recorder.state.check_invariants(), Ok(()));
+
+    recorder.state.config = crate::State::default().config;
+    assert!(recorder.state.check_invariants().is_err_and(|why| why.starts_with("broken invariant")));
+}
