@@ -414,8 +414,9 @@ async fn only_selects_of_current_data_within_the_limits_can_be_watched() -> Resu
     }
     until_no_watch(&client).await?;
 
-    let clients = [cluster.client(1)?, cluster.client(1)?];
-    let _watches = futures::future::try_join_all((0..300).map(|n| clients[n % 2].watch(COUNTER))).await?;
+    // One connection carries only 256 streams.
+    let _watches = futures::future::try_join_all((0..300).map(|_| client.watch(COUNTER))).await?;
+    client.query(COUNTER).await?;
     let is_shared = || {
         (cluster.metric(1, "unum_live_followers"), cluster.metric(1, "unum_live_queries")) == (Some(300.0), Some(1.0))
     };

@@ -166,6 +166,14 @@ impl Endpoints {
         Self { cursor: Cursor::new(index, Arc::clone(&group.cursor.connections), group.cursor.keepalive), ..group }
     }
 
+    /// Like [`Self::for_follower`], but starts at the replica that answers the client's queries.
+    #[cfg(feature = "full")]
+    pub(crate) fn for_watch(&self) -> Self {
+        let group = self.in_group(rand::random(), TTL_MS_DEFAULT);
+        let index = lock(&self.cursor.position).index;
+        Self { cursor: Cursor::new(index, Arc::clone(&group.cursor.connections), self.cursor.keepalive), ..group }
+    }
+
     /// The runtime that drives the connections.
     pub(crate) fn runtime(&self) -> &Handle {
         &self.pool.runtime

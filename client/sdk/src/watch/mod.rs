@@ -83,7 +83,7 @@ impl Client {
     async fn open_watch(&self, sql: &str, parameters: Vec<Value>, interval: Option<Duration>) -> Result<Watch, Error> {
         let query = self.statement(sql, parameters, self.sql_session())?;
         let query = Query { timeout: self.timeout, ..query };
-        let follower = Arc::new(Follower { endpoints: self.endpoints.clone(), query, interval });
+        let follower = Arc::new(Follower { endpoints: self.endpoints.for_watch(), query, interval });
         let (stream, position) = follower.connect(None, None).await?;
         let delivered = Arc::new(position.rows.cleared());
         let (mut latest, task) = spawn(&follower, Some(stream), position);
