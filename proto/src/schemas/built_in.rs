@@ -31,9 +31,21 @@ mod tests {
 
     #[test]
     fn python_package_lists_the_same_names() {
-        let python = include_str!("../../../client/python/src/unum_client/_built_in_tables.py");
-        let listed = python.lines().filter_map(|line| line.strip_prefix("    \"")?.strip_suffix("\","));
-        assert_eq!(listed.collect::<BTreeSet<_>>(), names().collect::<BTreeSet<_>>());
+        let package = std::path::PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo"));
+        let path = package.join("../client/python/src/unum_client/_built_in_tables.py");
+        let python = std::fs::read_to_string(&path).unwrap();
+        let start = python.find("_NAMES = {\n").unwrap() + "_NAMES = {\n".len();
+        let listed = start..start + python[start..].find('}').unwrap();
+
+        let names: BTreeSet<_> = names().collect();
+        let lines: String = names.iter().map(|name| format!("    {name:?},\n")).collect();
+        let mut updated = python.clone();
+        updated.replace_range(listed, &lines);
+        if std::env::var_os("UNUM_DOCS_UPDATE").is_some() {
+            std::fs::write(path, &updated).unwrap();
+        } else {
+            assert_eq!(python, updated, "the list is out of date; rerun with UNUM_DOCS_UPDATE=1");
+        }
         assert!(python.contains(&format!("startswith({CLUSTER_PREFIX:?})")));
     }
 }

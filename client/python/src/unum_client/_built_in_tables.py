@@ -1,4 +1,4 @@
-"""The table names that Unum defines or reserves. A test of `unum-proto` compares them with its own."""
+"""The table names that Unum defines or reserves. A test of `unum-proto` generates the list."""
 
 _NAMES = {
     "agents",
