@@ -35,7 +35,7 @@ pub struct Running {
     made: Arc<AtomicUsize>,
     /// The distinct warnings that evaluation has raised so far, by their text.
     pub(super) warnings: Arc<Mutex<BTreeMap<String, Diagnostic>>>,
-    /// Is told what the result depends on.
+    /// Records what the result depends on.
     pub tracer: Option<Arc<dyn Tracer>>,
 }
 

@@ -124,7 +124,7 @@ impl Transition<'_> {
 
     /// Copy-on-write access to an existing table. Only the first change after a state is published makes a copy.
     pub(super) fn table_mut(&mut self, name: &TableName) -> &mut Table {
-        Arc::make_mut(self.state.tables.by_name.get_mut(name).expect("whoever asks has looked, or has put it there"))
+        Arc::make_mut(self.state.tables.by_name.get_mut(name).expect("the caller has checked that the table exists"))
     }
 
     /// Stages a part of a multipart upload. It stays invisible until the last part arrives.
