@@ -1,4 +1,6 @@
-//! What the fuzz targets and the tests in `server/tests` need of the server's private modules.
+//! What the fuzz targets, the simulation and the tests in `server/tests` need of the server's private modules.
+
+pub mod simulated;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ipnet::IpNet;
@@ -11,6 +12,7 @@ use unum_proto::model::limits::MEMBERS_MAX;
 use unum_proto::model::{Address, ClusterId, Invalid, NodeKey, ReplicaId, Who};
 use unum_proto::pki::enrollment::EnrolmentToken;
 use unum_proto::pki::tls::Certificates;
+use unum_storage::Engine;
 
 use super::file::File;
 use super::tunables::Tunables;
@@ -24,6 +26,8 @@ pub(crate) struct Options {
     pub data_dir: PathBuf,
     /// The key file for encryption at rest.
     pub key_file: Option<PathBuf>,
+    /// What replaces sled, such as a simulated disk.
+    pub engine: Option<Arc<dyn Engine>>,
     /// The listen address for gRPC clients.
     pub listen: SocketAddr,
     /// The listen address for other replicas.
@@ -236,6 +240,7 @@ pub(crate) fn build(flags: Flags, file: File) -> Result<Options, Invalid> {
         id: flags.id,
         data_dir: flags.data_dir.clone(),
         key_file: flags.key_file,
+        engine: None,
         listen: flags.listen,
         peer_listen,
         mysql_listen,

@@ -115,7 +115,10 @@ async fn open_storage(
     telemetry: &Telemetry,
     waits: &(dyn Fn(String) + Sync),
 ) -> anyhow::Result<Storage> {
-    let mut data_dir = DataDir::open(&options.data_dir, options.key_file.as_deref()).await?;
+    let mut data_dir = match options.engine.clone() {
+        Some(engine) => DataDir::open_on(&options.data_dir, engine)?,
+        None => DataDir::open(&options.data_dir, options.key_file.as_deref()).await?,
+    };
     let Listeners { clients, peers, mysql, http } = listeners;
     let waiting = Waiting { clients, peers, mysql: mysql.as_ref(), http, telemetry, told: waits };
     let (identity, known_members) = admit(options, &mut data_dir, waiting).await?;

@@ -106,6 +106,11 @@ impl DataDir {
         .await
     }
 
+    /// Opens or creates a directory whose store is `engine` instead of sled.
+    pub fn open_on(path: &Path, engine: Arc<dyn Engine>) -> Result<Self, Error> {
+        Self::load(path, create_and_lock(path)?, engine, None, format::SUPPORTED)
+    }
+
     /// Opens a directory for inspection. `key_file` is used only if the directory is encrypted.
     pub async fn open_to_read(path: &Path, key_file: Option<&Path>) -> Result<Self, Error> {
         Self::open_with(path, key_file, format::SUPPORTED, StoreKey::to_read).await
@@ -134,16 +139,7 @@ impl DataDir {
         formats: RangeInclusive<u32>,
         store_key: impl FnOnce(&Path, Option<&Path>) -> Result<Option<StoreKey>, Error> + Send + 'static,
     ) -> Result<Self, Error> {
-        std::fs::create_dir_all(path).map_err(|e| {
-            Error::Refused(format!(
-                "cannot create the data directory {}: {}",
-                path.display(),
-                io_error::explain_at(path, &e)
-            ))
-        })?;
-        // Published data is private. If we may not change the mode, assume that the operator has set it.
-        let _ = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700));
-        let lock = lock(path)?;
+        let lock = create_and_lock(path)?;
         let (opened, key_file) = (path.to_owned(), key_file.map(Path::to_owned));
         let engine = move || -> Result<(Arc<dyn Engine>, Option<StoreKey>), Error> {
             let store_key = store_key(&opened, key_file.as_deref())?;
@@ -156,6 +152,16 @@ impl DataDir {
         let (engine, store_key) = tokio::task::spawn_blocking(engine)
             .await
             .map_err(|e| Error::Corrupt(format!("{}: cannot open sled: {e}", path.display())))??;
+        Self::load(path, lock, engine, store_key, formats)
+    }
+
+    fn load(
+        path: &Path,
+        lock: File,
+        engine: Arc<dyn Engine>,
+        store_key: Option<StoreKey>,
+        formats: RangeInclusive<u32>,
+    ) -> Result<Self, Error> {
         let store = Store::start(engine)?;
         let identity = read_identity(&store, path, formats)?;
         let file = lock.metadata().map_err(|e| refused(path, format!("LOCK: {}", io_error::explain(&e))))?;
@@ -307,6 +313,19 @@ fn copy_tree(from: &Path, to: &Path) -> std::io::Result<()> {
     }
     std::fs::create_dir(to)?;
     from.read_dir()?.try_for_each(|entry| entry.and_then(|entry| copy_tree(&entry.path(), &to.join(entry.file_name()))))
+}
+
+fn create_and_lock(path: &Path) -> Result<File, Error> {
+    std::fs::create_dir_all(path).map_err(|e| {
+        Error::Refused(format!(
+            "cannot create the data directory {}: {}",
+            path.display(),
+            io_error::explain_at(path, &e)
+        ))
+    })?;
+    // Published data is private. If we may not change the mode, assume that the operator has set it.
+    let _ = std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o700));
+    lock(path)
 }
 
 fn lock(path: &Path) -> Result<File, Error> {

@@ -29,7 +29,7 @@ mod write_latency;
 
 pub use batch::Batch;
 pub use data_dir::{DataDir, DirectoryId, Identity, StoreId};
-pub use engine::{Engine, Error, Pairs, Tree};
+pub use engine::{DefragStep, Engine, Error, Pairs, Tree};
 pub use high_water::peek as peek_high_water;
 pub use memory::MemoryEngine;
 pub use store::{Durability, Store};
