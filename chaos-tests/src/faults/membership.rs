@@ -12,10 +12,14 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a removed replica may take to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
+pub(super) async fn change(cluster: &Cluster, change: Change) -> anyhow::Result<()> {
+    change_with(cluster.client_of_all()?, change).await
+}
+
 /// Retries a membership change until it takes effect. Checks before each attempt, because an earlier outcome may be
 /// unknown.
-pub(super) async fn change(cluster: &Cluster, change: Change) -> anyhow::Result<()> {
-    let client = cluster.client_of_all()?.with_timeout(CHANGE_TIMEOUT);
+pub async fn change_with(client: Client, change: Change) -> anyhow::Result<()> {
+    let client = client.with_timeout(CHANGE_TIMEOUT);
     let mut last = None;
     let done = until(&format!("{change:?}"), async || {
         if has_taken_effect(&client, &change).await == Some(true) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::scenario::{Requirement, Rig, Scenario, Step};
 use crate::faults::Target::{All, Follower, Leader, Learner, Majority};
 use crate::faults::{Fault, Link, RECOVERY};
-use crate::workload::Workload;
+use crate::workload::{PAUSE_MAX, Workload};
 
 /// A configuration that keeps the Raft log so short that every run includes snapshots, log purges and snapshot
 /// transfers.
@@ -15,8 +15,16 @@ const SMALL_LOG: &str = "[raft]\nraft_snapshot_entries = 200\nraft_log_entries_k
 const SMALL_DISK: &str = "[raft]\nraft_snapshot_entries = 200\nraft_log_entries_kept = 50\n\
                           [storage]\ndisk_reserve_bytes = 16777216\ndisk_spare_bytes = 0\n";
 
-const WORKLOAD: Workload =
-    Workload { writers: 7, duplicating: 1, readers: 8, watchers: 3, removed: 2, changers: 2, agents_die: true };
+const WORKLOAD: Workload = Workload {
+    writers: 7,
+    duplicating: 1,
+    readers: 8,
+    watchers: 3,
+    removed: 2,
+    changers: 2,
+    agents_die: true,
+    pause_max: PAUSE_MAX,
+};
 
 const PLAIN: Rig = Rig {
     voters: 3,

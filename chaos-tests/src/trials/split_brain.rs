@@ -12,7 +12,7 @@ use crate::harness::cluster::{Cluster, binary, run, until};
 use crate::harness::host::print_line;
 use crate::scenarios::run::until_written;
 use crate::violation::BROKEN;
-use crate::workload::{Traffic, Workload};
+use crate::workload::{PAUSE_MAX, Traffic, Workload};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "split_brain",
@@ -28,8 +28,16 @@ pub(super) const TRIAL: Trial = Trial {
 /// Raft timeouts long enough that a busy machine causes no extra elections, which would change the terms.
 const TIMING: &str = "[raft]\nelection_timeout_min_ms = 600\nelection_timeout_max_ms = 1000\n";
 
-const WORKLOAD: Workload =
-    Workload { writers: 2, duplicating: 0, readers: 8, watchers: 0, removed: 0, changers: 0, agents_die: false };
+const WORKLOAD: Workload = Workload {
+    writers: 2,
+    duplicating: 0,
+    readers: 8,
+    watchers: 0,
+    removed: 0,
+    changers: 0,
+    agents_die: false,
+    pause_max: PAUSE_MAX,
+};
 
 const LOST_WRITES: i64 = 30;
 

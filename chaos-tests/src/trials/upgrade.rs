@@ -19,7 +19,7 @@ use crate::run_report::Coverage;
 use crate::scenarios::planted;
 use crate::scenarios::run::{until_written, user};
 use crate::violation::BROKEN;
-use crate::workload::{Traffic, Workload};
+use crate::workload::{PAUSE_MAX, Traffic, Workload};
 
 pub(super) const TRIAL: Trial = Trial {
     name: "upgrade",
@@ -44,8 +44,16 @@ const BACKUP_BELOW_FLOOR: &str = "c9d87a92";
 /// A short log, so that a restarted replica needs a Raft snapshot from the leader.
 const CONFIG: &str = "[raft]\nraft_snapshot_entries = 50\nraft_log_entries_kept = 10\n";
 
-const WORKLOAD: Workload =
-    Workload { writers: 4, duplicating: 1, readers: 3, watchers: 0, removed: 1, changers: 1, agents_die: true };
+const WORKLOAD: Workload = Workload {
+    writers: 4,
+    duplicating: 1,
+    readers: 3,
+    watchers: 0,
+    removed: 1,
+    changers: 1,
+    agents_die: true,
+    pause_max: PAUSE_MAX,
+};
 
 /// Opens a data directory at feature level 1, with the planted `bug` enabled if given. The bug triggers only if a
 /// rejection is stored as text.

@@ -14,8 +14,8 @@ use crate::op_log::{Outcome, Recorder};
 /// most partitions, so that some fail.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum pause between a client's operations. A saturated cluster produces fewer interleavings.
-pub(super) const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// The usual maximum pause between a client's operations. A saturated cluster produces fewer interleavings.
+pub const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// The node type of all workload publishers.
 pub(super) const NODE_TYPE: &str = "chaos";
@@ -32,6 +32,7 @@ pub fn is_removable(node: u32) -> bool {
 pub(super) struct Context {
     pub(super) client: u32,
     pub(super) random: SmallRng,
+    pub(super) pause_max: Duration,
     pub(super) stop: Arc<AtomicBool>,
     pub(super) recorder: Arc<Recorder>,
     /// The number of recoveries into a new cluster. `clusters_seen` is the last value that this client saw.
@@ -42,7 +43,7 @@ pub(super) struct Context {
 impl Context {
     /// Sleeps for a random time. Returns `false` once the workload is stopping.
     pub(super) async fn next_iteration(&mut self) -> bool {
-        tokio::time::sleep(PAUSE_MAX.mul_f64(self.random.random())).await;
+        tokio::time::sleep(self.pause_max.mul_f64(self.random.random())).await;
         !self.stop.load(Ordering::SeqCst)
     }
 

@@ -23,6 +23,7 @@ mod writers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -30,7 +31,7 @@ use tokio::task::JoinSet;
 use unum_client::Error;
 
 use self::context::{Context, Endpoints};
-pub use self::context::{FIRST_REMOVABLE, User, is_removable};
+pub use self::context::{FIRST_REMOVABLE, PAUSE_MAX, User, is_removable};
 use crate::op_log::{Operation, Recorder};
 
 /// The number of clients of each kind.
@@ -49,6 +50,8 @@ pub struct Workload {
     pub changers: u32,
     /// Whether writers simulate crashes and restart with a new epoch.
     pub agents_die: bool,
+    /// The maximum pause between a client's operations.
+    pub pause_max: Duration,
 }
 
 /// A running workload. Dropping it aborts the clients.
@@ -83,6 +86,7 @@ impl Traffic {
             Context {
                 client: clients,
                 random,
+                pause_max: workload.pause_max,
                 stop: Arc::clone(&stop),
                 recorder: Arc::clone(&recorder),
                 clusters: Arc::clone(&clusters),
