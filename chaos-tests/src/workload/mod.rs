@@ -156,9 +156,12 @@ impl Traffic {
         while let Some(ended) = self.tasks.join_next().await {
             ended?;
         }
+        let mut finishing = Vec::new();
         while let Some(following) = self.followers.join_next().await {
-            following?.finish().await;
+            finishing.push(following?.finish());
         }
+        // Each waits for a minute if it has missed the last change.
+        futures::future::join_all(finishing).await;
         Ok(self.recorder.operations())
     }
 }
