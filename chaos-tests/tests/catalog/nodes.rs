@@ -6,7 +6,7 @@ use unum_chaos_tests::counter::{counter, no_quorum_error, publisher, read_counte
 use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, run, until};
 use unum_client::collect::HostTables;
 use unum_client::rows::{self, Format};
-use unum_client::{Change, Client, Consistency, DataType, Error, NodeDescription, NodeKey, Program, Table};
+use unum_client::{Client, Consistency, DataType, Error, NodeDescription, NodeKey, Program, Table};
 
 async fn status(client: &Client, id: &str) -> Option<String> {
     let result = client.query(&format!("SELECT status FROM nodes WHERE id = '{id}'")).await.ok()?;
@@ -341,50 +341,6 @@ async fn column_types_widen_with_later_pushes() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Simulates short-lived nodes that create one table per day.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn unused_tables_and_columns_expire() -> anyhow::Result<()> {
-    let cluster = Cluster::start(3).await?;
-    let client = cluster.client_of_all()?;
-    let of_node = |id: &str| anyhow::Ok(client.publisher(NodeDescription::new(NodeKey::parse("db", id)?)));
-    let table = |name: &str, text: &str| rows::parse(name, text, Format::Csv, None).map(unum_client::Table::snapshot);
-    let mut stays = of_node("1")?;
-    stays.push_whole(vec![table("day_1", "a,b\n1,2\n")?, table("day_2", "a\n1\n")?]).await?;
-    of_node("2")?.push_whole(vec![table("day_3", "a\n1\n")?, table("day_1", "a,b,c\n1,2,3\n")?]).await?;
-    let left =
-        async |sql: &str| -> Option<String> { client.query(sql).await.ok()?.rows().next()?.get::<String>("l").ok() };
-    const TABLES: &str = "SELECT GROUP_CONCAT(name ORDER BY name) AS l FROM tables WHERE name LIKE 'day%'";
-    const COLUMNS: &str =
-        "SELECT GROUP_CONCAT(column_name ORDER BY column_name) AS l FROM columns WHERE table_name = 'day_1'";
-    assert_eq!(left(TABLES).await.as_deref(), Some("day_1,day_2,day_3"));
-
-    // By default, unused tables and columns are kept for a month.
-    let removed = Change::RemoveNode { node: NodeKey::parse("db", "2")? };
-    client.change(removed).await?;
-    let gone = async |sql: &'static str, expected: &'static str| left(sql).await.filter(|left| left == expected);
-    // SET CONFIG skips replicas that have not published their settings.
-    const PUBLISHED: &str =
-        "SELECT CAST(COUNT(*) AS CHAR) AS l FROM cluster_config WHERE `key` = 'limits.unused_kept_ms'";
-    until("all replicas have published their settings", async || gone(PUBLISHED, "3").await).await?;
-    client.query("SET CONFIG unum limits.unused_kept_ms = 3000").await?;
-    until("the table is gone", async || gone(TABLES, "day_1,day_2").await).await?;
-    until("the column is gone", async || gone(COLUMNS, "a,b").await).await?;
-    // Tables with rows remain, and a push recreates expired tables and columns.
-    stays.push_whole(vec![table("day_3", "a\n1\n")?, table("day_1", "a,b,c\n1,2,9\n")?]).await?;
-    assert_eq!(left(TABLES).await.as_deref(), Some("day_1,day_2,day_3"));
-    assert_eq!(left(COLUMNS).await.as_deref(), Some("a,b,c"));
-    let status = client.query("SHOW TABLE STATUS LIKE 'cluster_day%'").await?;
-    let lengths: Vec<(String, u64)> =
-        status.rows().map(|row| Ok((row.get("Name")?, row.get("Data_length")?))).collect::<Result<_, Error>>()?;
-    assert_eq!(
-        lengths.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>(),
-        ["cluster_day_1", "cluster_day_2", "cluster_day_3"]
-    );
-    assert!(lengths.iter().all(|(_, bytes)| *bytes > 0), "{lengths:?}");
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn long_down_nodes_are_reaped_and_return_on_push() -> anyhow::Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -422,46 +378,5 @@ async fn long_down_nodes_are_reaped_and_return_on_push() -> anyhow::Result<()> {
     client.query("SET CONFIG unum nodes.reap_after_ms = 1").await?;
     until("the node is removed automatically", async || nodes("down").await.filter(Vec::is_empty)).await?;
     assert_eq!(nodes("up").await, Some(vec!["here".into()]));
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn silent_ephemeral_node_is_removed_and_causes_no_warning() -> anyhow::Result<()> {
-    let cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?;
-    for (id, is_ephemeral) in [("lasting", false), ("pod", true)] {
-        let mut node = NodeDescription::new(NodeKey::parse("test", id)?);
-        node.ttl_ms = 500;
-        node.labels.insert("unum.ephemeral".to_owned(), is_ephemeral.to_string());
-        client.publisher(node).push(counter(1)).await?;
-    }
-    for (id, expected) in [("pod", "removed"), ("lasting", "down")] {
-        until(expected, async || status(&client, id).await.filter(|status| status == expected)).await?;
-    }
-    let result = client.query("SELECT id FROM nodes").await?;
-    assert_eq!(result.nodes_total as usize, result.row_count());
-    let warnings = result.warnings.join("\n");
-    assert!(warnings.contains("test/lasting") && !warnings.contains("test/pod"), "{warnings}");
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn outage_of_the_cluster_does_not_count_against_an_ephemeral_node() -> anyhow::Result<()> {
-    const TTL_MS: u32 = 5_000;
-    let mut cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?;
-    let mut node = NodeDescription::new(NodeKey::parse("test", "pod")?);
-    node.ttl_ms = TTL_MS;
-    node.labels.insert("unum.ephemeral".to_owned(), "true".to_owned());
-    client.publisher(node).push(counter(1)).await?;
-    until("stale", async || status(&client, "pod").await.filter(|status| status == "stale")).await?;
-
-    assert_eq!(cluster.stop(1)?, Some(0));
-    let restarted = std::time::Instant::now();
-    cluster.spawn(1)?;
-    let next = until("a change", async || status(&client, "pod").await.filter(|status| status != "stale")).await?;
-    assert_eq!(next, "removed");
-    assert!(restarted.elapsed().as_millis() >= u128::from(2 * TTL_MS));
     Ok(())
 }

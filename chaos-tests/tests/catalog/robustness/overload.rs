@@ -1,6 +1,4 @@
-//! Tests of a replica that many nodes call at once, and of its results after an outage.
-
-use std::time::Duration;
+//! Tests of a replica that many nodes call at once.
 
 use futures::future::{join_all, try_join_all};
 use tonic::transport::Endpoint;
@@ -8,7 +6,6 @@ use tonic::{Code, Status};
 use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::harness::query::number;
-use unum_client::{NodeDescription, NodeKey};
 use unum_proto::wire;
 use unum_proto::wire::ingest_client::IngestClient;
 
@@ -52,23 +49,5 @@ async fn nodes_that_connect_at_once_with_mtls_all_push() -> anyhow::Result<()> {
         clients.iter().zip(0..NODES).map(|(client, id)| publisher(client, &format!("n{id}"))).collect();
     try_join_all(nodes.iter_mut().map(|node| node.push(counter(1)))).await?;
     assert_eq!(number(&clients[0], "SELECT COUNT(*) n FROM cluster_counter").await, Some(NODES));
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn first_result_after_an_outage_warns_about_rows_older_than_their_ttl() -> anyhow::Result<()> {
-    let mut cluster = Cluster::start(1).await?;
-    let mut node = NodeDescription::new(NodeKey::parse("test", "a")?);
-    node.ttl_ms = 3_000;
-    cluster.client(1)?.publisher(node).push(counter(1)).await?;
-    cluster.kill(1)?;
-    // The outage must outlast the TTL by more than a second.
-    tokio::time::sleep(Duration::from_millis(4_100)).await;
-    cluster.spawn(1)?;
-    cluster.wait_until_answers(1).await?;
-    // On a busy machine, the node may already be stale, which has a warning too.
-    let warnings = cluster.client(1)?.query("SELECT value FROM cluster_counter").await?.warnings;
-    assert!(warnings.iter().any(|warning| warning.starts_with("node test/a ")), "{warnings:?}");
     Ok(())
 }

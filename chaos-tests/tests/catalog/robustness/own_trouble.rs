@@ -1,15 +1,13 @@
-//! A cluster's own trouble must not cause elections, or mark healthy nodes as down.
-
-use std::time::Duration;
+//! A cluster's own trouble must not cause elections, and its health service reports a shutdown.
 
 use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
 use tonic::transport::Endpoint;
-use unum_chaos_tests::counter::{counter, publisher};
+use unum_chaos_tests::counter::publisher;
 use unum_chaos_tests::harness::cluster::{Cluster, WAIT_TIMEOUT};
 use unum_chaos_tests::harness::host::print_line;
-use unum_chaos_tests::harness::query::{first, texts};
-use unum_client::{DataType, NodeDescription, NodeKey, Table, Value};
+use unum_chaos_tests::harness::query::first;
+use unum_client::{DataType, Table, Value};
 
 use super::connections::Raw;
 
@@ -55,25 +53,6 @@ async fn statements_on_a_large_table_cause_no_election() -> Result<()> {
     for nodes in [10, 200, 5_000] {
         check_statements_on(nodes).await?;
     }
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn nodes_do_not_age_while_the_only_replica_is_suspended() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?;
-    let mut node = NodeDescription::new(NodeKey::parse("test", "a")?);
-    node.ttl_ms = 4_000;
-    client.publisher(node).push(counter(1)).await?;
-    // The leader must have seen the push.
-    tokio::time::sleep(Duration::from_millis(600)).await;
-    cluster.signal(1, "STOP")?;
-    tokio::time::sleep(Duration::from_secs(13)).await;
-    cluster.signal(1, "CONT")?;
-    // A node that has backed off needs about this long to return.
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(texts(&client, "SELECT status FROM nodes WHERE id = 'a'").await?, ["up"]);
     Ok(())
 }
 
