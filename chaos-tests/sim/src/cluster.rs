@@ -15,7 +15,7 @@ use unum_chaos_tests::harness::cluster::until;
 use unum_client::{Client, Error};
 use unum_proto::model::{FeatureLevel, ReplicaId};
 use unum_server::test_support::simulated::{CLIENT_PORT, Launch, Launcher, PEER_PORT, RunningReplica};
-use unum_sim_kernel::{Host, Process};
+use unum_sim_kernel::{Host, Link, Process};
 use unum_storage::DataDir;
 
 use crate::disk::Disk;
@@ -121,6 +121,20 @@ impl Cluster {
 
     pub(crate) fn hosts(&self) -> Vec<Host> {
         self.replicas.values().map(|replica| replica.host).collect()
+    }
+
+    pub(crate) fn follower(&self) -> anyhow::Result<u64> {
+        let leader = self.observer.leader().context("no leader")?;
+        self.ids().into_iter().find(|id| *id != leader).context("no follower")
+    }
+
+    /// Sets the links between a replica and all others, in both directions.
+    pub(crate) fn set_peer_links(&self, id: u64, link: Link) {
+        let host = self.replica(id).host;
+        for peer in self.hosts().into_iter().filter(|peer| *peer != host) {
+            host.set_link(peer, link);
+            peer.set_link(host, link);
+        }
     }
 
     pub(crate) fn replica(&self, id: u64) -> &Replica {

@@ -42,10 +42,10 @@ fn failing_run(scenario: &str, bug: Option<&str>, messages: &[&str]) -> String {
 
 #[test]
 fn a_seed_gives_the_same_trace_twice() {
-    let trace = |seed: u64| passes(&format!("run faults --seconds=3 --trace --seed={seed}"));
-    let first = trace(1);
+    let trace = || passes("run faults --seconds=3 --seed=5 --trace");
+    let first = trace();
     assert!(first.contains("fault: "), "{first}");
-    for (line, again) in first.lines().zip(trace(1).lines()) {
+    for (line, again) in first.lines().zip(trace().lines()) {
         assert_eq!(line, again);
     }
 }
@@ -145,7 +145,7 @@ mod finds {
         lose_last_purged in faults;
         purge_ahead in faults by "the entries in between are missing";
         refuse_legal in faults;
-        resurrect in faults by "is inconsistent at revision";
+        resurrect in snapshot by "is inconsistent at revision";
         reuse_round in faults;
         skip_barrier in faults;
         skip_run in faults;

@@ -1,6 +1,7 @@
 //! The chaos workload and a changing fleet, under random faults.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use rand::Rng;
@@ -20,6 +21,9 @@ const NODES: u8 = 24;
 /// The length of a run, in a client's longest pauses. So the checkers' history is no larger in a long run.
 const PAUSES_PER_RUN: Range<u32> = 5..30;
 
+/// The last faults of a run can take this long.
+const LENGTH_MIN: Duration = Duration::from_secs(15);
+
 /// Small logs make replicas build and install Raft snapshots.
 pub(super) fn random_settings(random: &mut impl Rng) -> String {
     let (entries, kept) = (random.random_range(100..1000), random.random_range(0..100));
@@ -32,7 +36,7 @@ pub(super) async fn run(mut setup: Setup) -> anyhow::Result<()> {
     let settings = random_settings(&mut setup.random);
     let mut cluster = Cluster::start(setup.launcher.clone(), size, level, &settings).await?;
 
-    let pause_max = setup.duration / setup.random.random_range(PAUSES_PER_RUN);
+    let pause_max = setup.duration.max(LENGTH_MIN) / setup.random.random_range(PAUSES_PER_RUN);
     let workload = Workload {
         writers: 3,
         duplicating: 1,

@@ -4,6 +4,7 @@ mod churn;
 mod faults;
 mod pace;
 mod rollouts;
+mod snapshot;
 mod timers;
 
 use std::time::Duration;
@@ -59,6 +60,7 @@ scenarios! {
     "outage", timers::outage, "An outage of the cluster is not held against nodes, and old rows have a warning";
     "suspension", timers::suspension, "Nodes do not age while all replicas are suspended";
     "pace", pace::run, "An overloaded cluster slows its nodes, and a new leader keeps them up";
+    "snapshot", snapshot::run, "A follower misses a removal, and catches up from a Raft snapshot";
     "expiry", timers::expiry, "Down nodes, unused tables and unused columns expire on time";
 }
 

@@ -39,8 +39,7 @@ pub(super) async fn successor(mut setup: Setup) -> anyhow::Result<()> {
 
 pub(super) async fn isolation(mut setup: Setup) -> anyhow::Result<()> {
     let cluster = setup.start_cluster(3, "").await?;
-    let follower =
-        cluster.ids().into_iter().find(|id| Some(*id) != cluster.observer.leader()).context("no follower")?;
+    let follower = cluster.follower()?;
     let mut endpoints = cluster.endpoints();
     endpoints.sort_by_key(|endpoint| *endpoint != cluster.endpoint(follower));
     let mut apps = Vec::from_iter((1..=12).map(|number| App::new(number, 2 * SECOND)));
@@ -48,11 +47,7 @@ pub(super) async fn isolation(mut setup: Setup) -> anyhow::Result<()> {
     sleep(INTERVAL + random_time(&mut setup.random, 0.1, 5.0)).await;
 
     cluster.observer.set_healed_at(NEVER);
-    let isolated = cluster.replica(follower).host;
-    for host in cluster.hosts().into_iter().filter(|host| *host != isolated) {
-        host.set_link(isolated, Link::Down);
-        isolated.set_link(host, Link::Down);
-    }
+    cluster.set_peer_links(follower, Link::Down);
     sleep(TTL).await;
     check_presence(&cluster, &apps)
 }
