@@ -85,7 +85,6 @@ pub(crate) struct Nemesis<'a> {
     /// The hosts of all clients.
     clients: Vec<Host>,
     random: StdRng,
-    faults: Vec<Fault>,
     /// The links that are not healthy.
     changed_links: Vec<(Host, Host)>,
 }
@@ -93,12 +92,7 @@ pub(crate) struct Nemesis<'a> {
 impl<'a> Nemesis<'a> {
     pub(crate) fn new(cluster: &'a mut Cluster, nodes: Vec<Host>, random: StdRng) -> Self {
         let clients = [nodes, vec![Host::FIRST]].concat();
-        Self { cluster, clients, random, faults: FAULTS.to_vec(), changed_links: Vec::new() }
-    }
-
-    pub(crate) fn without_clock_jumps(mut self) -> Self {
-        self.faults.retain(|fault| *fault != Fault::ClockJump);
-        self
+        Self { cluster, clients, random, changed_links: Vec::new() }
     }
 
     /// Returns with a healthy cluster, some time after `end`.
@@ -118,7 +112,7 @@ impl<'a> Nemesis<'a> {
 
     async fn inject_several(&mut self) -> anyhow::Result<()> {
         for _ in 0..self.random.random_range(1..=FAULTS_AT_ONCE_MAX) {
-            let (fault, targets) = (*self.faults.choose(&mut self.random).context("no faults")?, self.targets());
+            let (fault, targets) = (*FAULTS.choose(&mut self.random).context("no faults")?, self.targets());
             tracing::info!("fault: {fault:?} of replicas {targets:?}");
             self.inject(fault, &targets).await?;
             sleep(random_time(&mut self.random, 0.05, 20.0)).await;

@@ -33,8 +33,6 @@ pub(super) async fn run(mut setup: Setup) -> anyhow::Result<()> {
     let (mut cluster, apps) = start(&mut setup).await?;
     let (client, end) = (cluster.client()?, trace::now() + setup.duration);
     let nemesis = Nemesis::new(&mut cluster, apps.iter().map(|app| app.host).collect(), setup.fork_random());
-    // The scenario `bake` fails on the known fault that they cause.
-    let nemesis = nemesis.without_clock_jumps();
     tokio::try_join!(nemesis.run_until(end), roll_out_until(end, &client, &apps, setup.fork_random()))?;
     cluster.catch_up().await
 }

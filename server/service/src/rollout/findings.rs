@@ -7,7 +7,6 @@ use unum_catalog::access::Rights;
 use unum_catalog::rules::is_visible;
 use unum_catalog::settings::{Setting, Target};
 use unum_catalog::tables::pushed_rows;
-use unum_common::clock;
 use unum_proto::model::{CONFIG_TABLE, NodeKey};
 use unum_proto::stored::{Finding, RuleDefinition, RuleStatus, Severity};
 
@@ -87,7 +86,7 @@ fn effect_of(stage: &Stage<'_>, id: u64, finding: &Finding) -> Option<Effect> {
 /// Reports a changed node whose rows of a table say nothing about the change, although the rule `guard` reads them.
 fn stale_input(stage: &Stage<'_>, guard: &str, name: &str) -> Option<Observation> {
     let table = pushed_rows::table(stage.state, name)?;
-    let is_overdue = stage.current().started_at_us.is_some_and(|at_us| clock::now_us() - at_us > 2 * stage.bake_us());
+    let is_overdue = stage.has_lasted(2 * stage.bake_us());
     let effect_on = |(setting, target): (&Setting, &Target)| {
         stage.stage_of(&setting.node).filter(|own| !own.is_forced && target.may_have_changed())?;
         let node = stage.state.nodes.get(&setting.node)?;

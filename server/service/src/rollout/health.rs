@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use unum_catalog::NodeStatus;
 use unum_catalog::settings::{Setting, Target, TargetState, config_row};
 use unum_catalog::tables::pushed_rows::rows;
-use unum_common::clock;
 use unum_proto::model::{ConfigOutcome, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::RolloutState;
 use unum_proto::stored_text;
@@ -78,8 +77,7 @@ fn check(stage: &Stage<'_>, setting: &Setting, target: &Target, outage: Effect) 
     let of_target = |effect: Effect, summary: String| {
         Some(effect.on(node, summary, format!("SELECT * FROM config_change_nodes WHERE change_id = {}", stage.id)))
     };
-    let is_overdue = stage.current().started_at_us.is_some_and(|at_us| clock::now_us() - at_us > APPLY_GRACE_US);
-    let delay = if is_overdue { Effect::Gap } else { Effect::Applying };
+    let delay = if stage.has_lasted(APPLY_GRACE_US) { Effect::Gap } else { Effect::Applying };
     let not_applied =
         || check_node(stage, node, Effect::Gap).or_else(|| of_target(delay, format!("the node has not applied {key}")));
     let is_published = || config_row(state, node, key)?.has(&state.desired_value(setting)?.value);

@@ -59,8 +59,7 @@ pub(super) fn observe(stage: &Stage<'_>, now_us: i64) -> Vec<Observation> {
             by_type.entry(life.node.node_type.clone()).or_default().push(life);
         }
     }
-    let lasts_us = now_us - stage.current().started_at_us.unwrap_or(now_us);
-    let delay = if lasts_us > BAKES_MAX * stage.bake_us() + GRACE_US { Effect::Gap } else { Effect::Undecided };
+    let delay = if stage.has_lasted(BAKES_MAX * stage.bake_us() + GRACE_US) { Effect::Gap } else { Effect::Undecided };
     let verdicts = by_type.values().flat_map(|lives| judge(lives, delay));
     verdicts.map(|(node, effect, summary)| effect.on(node, summary, status_query(stage, node))).collect()
 }
@@ -80,13 +79,15 @@ fn life_of(stage: &Stage<'_>, index: u32, name: &str, now_us: i64) -> Option<Lif
     let restarted_at_us = exits.changed.map(|_| state.publishers.get(&key).map_or(0, |lease| lease.since_us));
     let running_since_us = reports.chain(restarted_at_us).fold(exits.last_at_us, i64::max);
     let must_prove = exits.changed.is_some() || state.follows_type(&key);
+    let has_proven = node.received_at_us - running_since_us >= stage.bake_us()
+        && stage.has_passed(stage.bake_us(), running_since_us);
     Some(Life {
         standing: stage.standing(index),
         exits,
         unchanged_us: (changed_at_us - stage.rollout.stages[0].started_at_us?).max(0),
         changed_us: end_us - changed_at_us,
         has_left,
-        has_baked: !must_prove || node.received_at_us - running_since_us >= stage.bake_us(),
+        has_baked: !must_prove || has_proven,
         node: key,
     })
 }

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use unum_catalog::settings::{Setting, Target, TargetState};
 use unum_catalog::tables::pushed_rows;
 use unum_catalog::{NodeStatus, State};
+use unum_common::clock;
 use unum_proto::model::{ChangeId, ConfigOutcome, NodeKey};
 use unum_proto::stored::{Rollout, RolloutStage};
 
@@ -111,6 +112,21 @@ impl<'a> Stage<'a> {
 
     pub(super) fn bake_us(&self) -> i64 {
         self.rollout.bake_s as i64 * 1_000_000
+    }
+
+    /// Whether `time_us` has passed since `since_us`. The leader's clock can jump ahead, so the history must also have
+    /// taken the samples that were due meanwhile.
+    pub(super) fn has_passed(&self, time_us: i64, since_us: i64) -> bool {
+        let history = self.state.history();
+        let due = (time_us as u64).saturating_sub(1) / (history.policy().interval_s * 1_000_000);
+        let latest = history.latest_id();
+        let first_due = history.samples_in((latest + 1).saturating_sub(due)..=latest).next();
+        clock::now_us() - since_us >= time_us && first_due.is_none_or(|sample| sample.at_us > since_us)
+    }
+
+    /// Whether the current stage began at least `time_us` ago.
+    pub(super) fn has_lasted(&self, time_us: i64) -> bool {
+        self.current().started_at_us.is_some_and(|at_us| self.has_passed(time_us, at_us))
     }
 
     /// Returns `None` for a stage that has not started.

@@ -121,11 +121,12 @@ impl Workload {
         };
         // A node that applied the change late is still observed for the whole `BAKE` period.
         let start = history.samples_in(first_sample..=latest).find(|sample| sample.revision > last_report);
-        let baked_us = start.zip(history.latest()).map_or(0, |(start, end)| end.elapsed_us - start.elapsed_us);
+        // A jump of the leader's clock lengthens a gap between samples, so no gap counts for more than an interval.
+        let baked_s = start.zip(history.latest()).map_or(0, |(start, end)| {
+            ((end.elapsed_us - start.elapsed_us) / 1_000_000).min((end.id - start.id) * end.interval_s)
+        });
         match self.untested {
-            _ if baked_us / 1_000_000 < stage.rollout.bake_s => {
-                Effect::Undecided.on("", "the bake time has not passed", "")
-            }
+            _ if baked_s < stage.rollout.bake_s => Effect::Undecided.on("", "the bake time has not passed", ""),
             Some(why) => Effect::Untested.on("", why, ""),
             None => Effect::Healthy.on("", format!("observed from sample {first_sample} to {latest}"), ""),
         }
