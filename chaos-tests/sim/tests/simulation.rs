@@ -73,6 +73,24 @@ fn nodes_stay_up_through_an_overload_and_an_election() {
 
 #[test]
 #[ignore = "area tier"]
+fn nodes_leave_an_isolated_replica_in_time() {
+    passes("run isolation");
+}
+
+#[test]
+#[ignore = "area tier"]
+fn nodes_leave_a_slow_replica_that_hangs_in_time() {
+    passes("run hang");
+}
+
+#[test]
+#[ignore = "area tier"]
+fn a_clock_jump_neither_shortens_nor_pauses_a_bake() {
+    passes("run bake");
+}
+
+#[test]
+#[ignore = "area tier"]
 fn down_nodes_and_unused_tables_expire() {
     passes("run expiry");
 }
@@ -89,26 +107,10 @@ fn rollouts_survive_random_faults() {
     passes("sweep rollouts --first=1 --seeds=2");
 }
 
-/// When one of these is fixed, its scenario must pass, and the random scenarios must stop excusing it.
-mod known_faults {
-    use super::*;
-
-    #[test]
-    fn a_healthy_successor_is_dropped() {
-        failing_run("successor", None, &["while the healthy successor n1.1 waited for the lease"]);
-    }
-
-    #[test]
-    #[ignore = "area tier"]
-    fn an_isolated_replica_holds_up_its_nodes() {
-        failing_run("isolation", None, &["while a faulty replica held up the healthy"]);
-    }
-
-    #[test]
-    #[ignore = "area tier"]
-    fn a_clock_jump_ends_a_bake() {
-        failing_run("bake", None, &["the node has not pushed since the bake ended"]);
-    }
+/// An expected failure. When it is fixed, the scenario must pass, and `faults` must stop excusing it.
+#[test]
+fn a_healthy_successor_is_dropped() {
+    failing_run("successor", None, &["while the healthy successor n1.1 waited for the lease"]);
 }
 
 /// Each planted bug must cause the message that it causes on real processes, unless another check is quicker.

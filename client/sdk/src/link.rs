@@ -64,6 +64,11 @@ impl Link {
         matches!(self.health, Health::Responsive { .. })
     }
 
+    /// How long to wait for a slow replica, so that a node can still reach another before it turns stale.
+    pub fn wait_max(&self) -> Duration {
+        if self.health == Health::SlowReplica { self.ttl.mul_f64(self.pace / 2.0) } else { Duration::MAX }
+    }
+
     /// Whether the latest round reached no replica.
     pub fn is_unreachable(&self) -> bool {
         self.health == Health::Unreachable

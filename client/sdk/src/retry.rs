@@ -117,8 +117,9 @@ where
             let rest = call.deadline.saturating_duration_since(attempted_at);
             let is_retry = std::mem::replace(&mut has_tried, true);
             if rest.is_zero() || (is_retry && repeat == Repeat::Once && rest < RETRY_ONCE_MIN) {
-                // Slow attempts can use up the time before a round is complete.
-                if number > 0 {
+                // Slow attempts can use up the time before a round is complete. While only a minority of the replicas has
+                // failed, the next call tries another without a pause.
+                if number > endpoints.len() / 2 {
                     backoff.fail(began, attempted_at, round.busy_for);
                 }
                 return Err(call.give_up());
@@ -235,7 +236,7 @@ impl<'a> Call<'a> {
     fn time_of_attempt(&self, rest: Duration, backoff: &Backoff) -> Time {
         let share = match backoff.is_background() {
             true if self.endpoints.with_link(|link| link.may_leave_early()) => rest.min(self.patience()),
-            true => rest,
+            true => rest.min(self.endpoints.with_link(|link| link.wait_max()).max(self.patience())),
             false if self.endpoints.len() == 1 => rest,
             false => rest.min((rest / ATTEMPT_TIME_DIVISOR).max(ATTEMPT_MIN)),
         };

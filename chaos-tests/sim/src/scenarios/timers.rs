@@ -15,7 +15,7 @@ use unum_sim_kernel::Link;
 use super::Setup;
 use crate::cluster::Cluster;
 use crate::faults::random_time;
-use crate::fleet::{App, NEVER, Run};
+use crate::fleet::{App, Run};
 use crate::presence::Presence;
 use crate::trace;
 
@@ -38,18 +38,38 @@ pub(super) async fn successor(mut setup: Setup) -> anyhow::Result<()> {
 }
 
 pub(super) async fn isolation(mut setup: Setup) -> anyhow::Result<()> {
+    let (cluster, follower, apps) = nodes_at_a_follower(&mut setup).await?;
+    cluster.set_peer_links(follower, Link::Down);
+    sleep(TTL).await;
+    check_presence(&cluster, &apps)
+}
+
+pub(super) async fn hang(mut setup: Setup) -> anyhow::Result<()> {
+    let (cluster, follower, apps) = nodes_at_a_follower(&mut setup).await?;
+    let replica = cluster.process(follower).context("the replica has ended")?;
+    // Some nodes get a slow reply first, and therefore wait longer for the next.
+    replica.pause();
+    sleep(2 * SECOND).await;
+    replica.resume();
+    sleep(SECOND / 10).await;
+
+    replica.pause();
+    sleep(2 * TTL).await;
+    replica.resume();
+    check_presence(&cluster, &apps)
+}
+
+/// Starts a cluster, and nodes with short and default intervals that push to one follower.
+async fn nodes_at_a_follower(setup: &mut Setup) -> anyhow::Result<(Cluster, u64, Vec<App>)> {
     let cluster = setup.start_cluster(3, "").await?;
     let follower = cluster.follower()?;
     let mut endpoints = cluster.endpoints();
     endpoints.sort_by_key(|endpoint| *endpoint != cluster.endpoint(follower));
-    let mut apps = Vec::from_iter((1..=12).map(|number| App::new(number, 2 * SECOND)));
+    let new_app = |number| App::new(number, if number <= 12 { 2 * SECOND } else { INTERVAL });
+    let mut apps = Vec::from_iter((1..=24).map(new_app));
     apps.iter_mut().for_each(|app| app.start(&endpoints));
     sleep(INTERVAL + random_time(&mut setup.random, 0.1, 5.0)).await;
-
-    cluster.observer.set_healed_at(NEVER);
-    cluster.set_peer_links(follower, Link::Down);
-    sleep(TTL).await;
-    check_presence(&cluster, &apps)
+    Ok((cluster, follower, apps))
 }
 
 fn check_presence(cluster: &Cluster, apps: &[App]) -> anyhow::Result<()> {

@@ -133,6 +133,8 @@ pub(crate) struct Endpoints {
     pool: Arc<Pool>,
     cursor: Arc<Cursor>,
     _slot: Option<Arc<Slot>>,
+    /// Whether replies count for the [`Link`]. One that needs no quorum must not keep publishers at an isolated replica.
+    vouches: bool,
 }
 
 impl Endpoints {
@@ -147,7 +149,7 @@ impl Endpoints {
         let (groups, is_patient) = Default::default();
         let pool = Pool { dialer: dialer.clone(), known, runtime, configured, replicas, groups, is_patient };
         let cursor = Cursor::new(0, Connections::default(), Keepalive::OF_QUERIES);
-        Ok(Self { pool: Arc::new(pool), cursor, _slot: None })
+        Ok(Self { pool: Arc::new(pool), cursor, _slot: None, vouches: true })
     }
 
     /// Creates the endpoints for one publisher. A hash of the first publisher's name selects the first group's
@@ -194,13 +196,14 @@ impl Endpoints {
         }
         let group = &groups[number];
         let slot = Arc::new(Slot { _of_group: Arc::clone(&group.slots) });
-        Self { pool: Arc::clone(&self.pool), cursor: Arc::clone(&group.cursor), _slot: Some(slot) }
+        Self { pool: Arc::clone(&self.pool), cursor: Arc::clone(&group.cursor), _slot: Some(slot), vouches: true }
     }
 
     /// The endpoints for a call that any replica can answer. It uses the publishers' connection, if there is one.
     pub(crate) fn beside_publishers(&self) -> Self {
-        let cursor = Arc::clone(lock(&self.pool.groups).first().map_or(&self.cursor, |group| &group.cursor));
-        Self { pool: Arc::clone(&self.pool), cursor, _slot: None }
+        let groups = lock(&self.pool.groups);
+        let cursor = Arc::clone(groups.first().map_or(&self.cursor, |group| &group.cursor));
+        Self { pool: Arc::clone(&self.pool), cursor, _slot: None, vouches: groups.is_empty() }
     }
 
     /// Uses these addresses after the configured ones, in place of those discovered earlier.
@@ -313,7 +316,9 @@ impl Endpoints {
         if !position.is_at(endpoint) {
             return;
         }
-        position.link.answered(took, Instant::now());
+        if self.vouches {
+            position.link.answered(took, Instant::now());
+        }
         if !std::mem::replace(&mut position.is_confirmed, true) {
             self.cursor.recoveries.send_replace(());
         }

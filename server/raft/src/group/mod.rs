@@ -257,6 +257,11 @@ impl Group {
         is_heard.then_some(leader)
     }
 
+    /// Whether this replica has heard from the leader, or as the leader from a quorum, within two election timeouts.
+    pub fn has_quorum_contact(&self) -> bool {
+        self.leads_with_majority() || self.inbound.has_leader_contact(self.quorum_within)
+    }
+
     /// The time without contact after which a peer is unreachable. It spans many heartbeats to tolerate pauses.
     pub(super) fn unreachable_after(&self) -> Duration {
         UNREACHABLE_AFTER.max(2 * self.quorum_within)

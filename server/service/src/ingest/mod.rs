@@ -240,8 +240,16 @@ impl IngestService {
             if let (Ok(PushOutcome::Accepted { duplicate: false, .. }), Some(written)) = (&outcome, written) {
                 self.repeats.written(written);
             }
-            outcome
+            outcome.map_err(|retry| self.unless_isolated(retry))
         }
+    }
+
+    /// Pushes also pile up at a replica that is cut off. Nodes stay with an overloaded replica, but must leave this one.
+    fn unless_isolated(&self, retry: PushRetry) -> PushRetry {
+        if retry.reason == RetryReason::ResourceExhausted && !self.group.has_quorum_contact() {
+            return not_written(format!("replica {} has no quorum", self.group.replica()));
+        }
+        retry
     }
 
     fn admit(&self, push: DeltaPush, queue_sender: &QueueSender) -> Ticket {

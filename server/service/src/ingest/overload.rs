@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use unum_common::ticker;
-use unum_raft::{AlarmKind, Group, Route};
+use unum_raft::{AlarmKind, Group};
 
 const PERIOD: Duration = Duration::from_secs(5);
 
@@ -28,7 +28,7 @@ impl ShedPushes {
         loop {
             ticker::next(PERIOD).await;
             let shed = self.0.swap(0, Ordering::Relaxed);
-            let shed = if matches!(group.route(), Route::Nowhere) { 0 } else { shed };
+            let shed = if group.has_quorum_contact() { shed } else { 0 };
             let pace = group.state_reader().newest().pace();
             let mut detail = String::new();
             if pace > 1.0 {

@@ -218,7 +218,7 @@ impl Queue {
         }
         let (replica, waited) = (self.replica, WAIT_MAX.as_millis());
         late.answer(Err(exhausted(format!(
-            "replica {replica} could not write the push within {waited} ms: the cluster is overloaded or has no quorum"
+            "replica {replica} could not write the push within {waited} ms: the cluster is overloaded"
         ))));
     }
 }
