@@ -16,7 +16,6 @@ use unum_sim_kernel::{Host, Link};
 
 use crate::cluster::Cluster;
 use crate::disk::SYNC_TIME;
-use crate::fleet::NEVER;
 use crate::trace;
 
 /// Writes must succeed this soon after the faults have healed.
@@ -98,14 +97,13 @@ impl<'a> Nemesis<'a> {
     /// Returns with a healthy cluster, some time after `end`.
     pub(crate) async fn run_until(mut self, end: Duration) -> anyhow::Result<()> {
         while rest_before(end, &mut self.random).await {
-            self.cluster.observer.set_healed_at(NEVER);
             if self.random.random_ratio(1, 12) {
                 self.change_members().await?;
             } else {
                 self.inject_several().await?;
                 self.heal().await?;
             }
-            self.cluster.observer.set_healed_at(trace::now());
+            self.cluster.observer.end_faults();
         }
         Ok(())
     }
@@ -136,6 +134,7 @@ impl<'a> Nemesis<'a> {
         let others: Vec<Host> = others.map(|id| self.cluster.replica(id).host).collect();
 
         for &id in targets {
+            self.cluster.observer.begin_fault();
             let host = self.cluster.replica(id).host;
             match fault {
                 Fault::Kill => self.cluster.kill(id, &mut self.random),
@@ -254,6 +253,7 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn change(&mut self, change: Change, subject: u64) -> anyhow::Result<()> {
+        self.cluster.observer.begin_fault();
         let changed = change_with(self.cluster.client()?, change);
         let victim = self.targets()[0];
         let crash = async {

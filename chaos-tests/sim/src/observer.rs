@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use unum_catalog::{Node, NodeStatus, State};
 use unum_proto::model::NodeKey;
 
+use crate::fleet::{NEVER, NODE_TYPE};
 use crate::trace;
 
 /// The catalog's own check reads all records. A replica's state gets it on passing a multiple of this revision, as it
@@ -22,8 +23,8 @@ pub(crate) struct NodeChange {
     pub(crate) at: Duration,
     pub(crate) key: NodeKey,
     pub(crate) node: Node,
-    /// When the replicas' last fault ended. It is in the future while one lasts.
-    pub(crate) healed_at: Duration,
+    /// When the replicas' last two faults ended, the latest first. A time is in the future while its fault lasts.
+    pub(crate) fault_ends: [Option<Duration>; 2],
 }
 
 /// Clones share what has been seen.
@@ -40,7 +41,7 @@ struct Seen {
     revisions: BTreeMap<u64, u64>,
     newest: Arc<State>,
     changes: Vec<NodeChange>,
-    healed_at: Duration,
+    fault_ends: [Option<Duration>; 2],
 }
 
 impl Observer {
@@ -66,9 +67,14 @@ impl Observer {
         self.0.lock().revisions.get(&replica).copied().unwrap_or(0)
     }
 
-    /// Sets [`NodeChange::healed_at`] for the following changes.
-    pub(crate) fn set_healed_at(&self, time: Duration) {
-        self.0.lock().healed_at = time;
+    /// Records the start of one replica's fault.
+    pub(crate) fn begin_fault(&self) {
+        let ends = &mut self.0.lock().fault_ends;
+        *ends = [Some(NEVER), ends[0]];
+    }
+
+    pub(crate) fn end_faults(&self) {
+        self.0.lock().fault_ends.iter_mut().flatten().for_each(|end| *end = trace::now().min(*end));
     }
 
     /// Returns the changes since the last call.
@@ -97,7 +103,7 @@ impl Seen {
         }
 
         let before = std::mem::replace(&mut self.newest, Arc::clone(&state));
-        for (key, node) in state.nodes.iter().filter(|(key, _)| key.node_type.as_str() == crate::fleet::NODE_TYPE) {
+        for (key, node) in state.nodes.iter().filter(|(key, _)| key.node_type.as_str() == NODE_TYPE) {
             self.compare(key, before.nodes.get(key).map(|node| node.value()), node)?;
         }
         Ok(())
@@ -119,7 +125,7 @@ impl Seen {
             at: trace::now(),
             key: key.clone(),
             node: node.clone(),
-            healed_at: self.healed_at,
+            fault_ends: self.fault_ends,
         });
         Ok(())
     }

@@ -25,7 +25,7 @@ pub(crate) enum Fault {
     DroppedSuccessor,
     /// A process took the lease from a healthy one.
     DisplacedHolder,
-    /// A node turned stale or lost its lease, because its healthy publisher waited for a faulty replica.
+    /// After several faults of replicas, a node turned stale or lost its lease, although its publisher was healthy.
     HeldUp,
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct Presence {
 impl Presence {
     /// Returns the fault that a change of one app's node shows, and its description.
     pub(crate) fn check(&mut self, apps: &[App], change: NodeChange) -> Option<(Fault, String)> {
-        let NodeChange { at, key, node, healed_at } = change;
+        let NodeChange { at, key, node, fault_ends } = change;
         let app = apps.iter().find(|app| app.key == key).expect("the app of an observed node");
         let before = self.nodes.insert(key.clone(), node.clone());
         let ttl = Duration::from_millis(node.description.ttl_ms.into());
@@ -59,10 +59,11 @@ impl Presence {
         };
 
         let name = Some(run).filter(is_healthy)?.process.name();
-        let is_held_up = is_recent(healed_at) && matches!(node.status, NodeStatus::Up | NodeStatus::Stale);
+        let follows_two_faults = fault_ends[1].is_some_and(is_recent);
+        let is_held_up = follows_two_faults && matches!(node.status, NodeStatus::Up | NodeStatus::Stale);
         let fault = if is_held_up && fault != Fault::DroppedSuccessor { Fault::HeldUp } else { fault };
         let what = match fault {
-            Fault::HeldUp => format!("a faulty replica held up the healthy {name}"),
+            Fault::HeldUp => format!("faulty replicas held up the healthy {name}"),
             Fault::DroppedHolder => format!("its publisher {name} was healthy"),
             Fault::DroppedSuccessor => format!("the healthy successor {name} waited for the lease"),
             Fault::DisplacedHolder => format!("the healthy {name} held the lease"),

@@ -107,10 +107,20 @@ fn rollouts_survive_random_faults() {
     passes("sweep rollouts --first=1 --seeds=2");
 }
 
-/// An expected failure. When it is fixed, the scenario must pass, and `faults` must stop excusing it.
-#[test]
-fn a_healthy_successor_is_dropped() {
-    failing_run("successor", None, &["while the healthy successor n1.1 waited for the lease"]);
+/// When one of these is fixed, its scenario must pass, and the random scenarios must stop excusing it.
+mod known_faults {
+    use super::*;
+
+    #[test]
+    fn a_healthy_successor_is_dropped() {
+        failing_run("successor", None, &["while the healthy successor n1.1 waited for the lease"]);
+    }
+
+    #[test]
+    #[ignore = "area tier"]
+    fn a_replica_that_hangs_after_an_outage_holds_up_its_nodes() {
+        failing_run("relapse", None, &["while faulty replicas held up the healthy"]);
+    }
 }
 
 /// Each planted bug must cause the message that it causes on real processes, unless another check is quicker.

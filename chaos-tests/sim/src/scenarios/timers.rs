@@ -46,17 +46,31 @@ pub(super) async fn isolation(mut setup: Setup) -> anyhow::Result<()> {
 
 pub(super) async fn hang(mut setup: Setup) -> anyhow::Result<()> {
     let (cluster, follower, apps) = nodes_at_a_follower(&mut setup).await?;
-    let replica = cluster.process(follower).context("the replica has ended")?;
     // Some nodes get a slow reply first, and therefore wait longer for the next.
-    replica.pause();
-    sleep(2 * SECOND).await;
-    replica.resume();
-    sleep(SECOND / 10).await;
-
-    replica.pause();
-    sleep(2 * TTL).await;
-    replica.resume();
+    pause(&cluster, &[follower], 2 * SECOND).await;
+    pause(&cluster, &[follower], 2 * TTL).await;
     check_presence(&cluster, &apps)
+}
+
+pub(super) async fn relapse(mut setup: Setup) -> anyhow::Result<()> {
+    let (cluster, follower, apps) = nodes_at_a_follower(&mut setup).await?;
+    pause(&cluster, &cluster.ids(), 4 * SECOND).await;
+    pause(&cluster, &[follower], 2 * TTL).await;
+    check_presence(&cluster, &apps)
+}
+
+/// Pauses replicas, and then gives them just enough time to reply.
+async fn pause(cluster: &Cluster, ids: &[u64], time: Duration) {
+    let replicas = Vec::from_iter(ids.iter().filter_map(|id| cluster.process(*id)));
+    for replica in &replicas {
+        cluster.observer.begin_fault();
+        replica.pause();
+    }
+    sleep(time).await;
+
+    replicas.iter().for_each(|replica| replica.resume());
+    cluster.observer.end_faults();
+    sleep(SECOND / 10).await;
 }
 
 /// Starts a cluster, and nodes with short and default intervals that push to one follower.
