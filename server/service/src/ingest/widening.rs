@@ -3,6 +3,7 @@
 use unum_catalog::{State, Table};
 use unum_proto::model::{CLUSTER_PREFIX, DataType, NodeKey, Push, Value, ValueRef};
 
+use super::declared_types::is_declared;
 use crate::builtin_tables;
 
 const NOTES_MAX: usize = 8;
@@ -26,13 +27,14 @@ pub(super) fn notes(state: &State, push: &Push) -> Vec<String> {
             let previous = facts.widening(known.data_type).map(|widened| widened.from);
             let usual = Some(known.data_type).filter(is_typed).or(previous.filter(is_typed));
             let (instead_of, cause) = match usual {
-                Some(_)
-                    if known.data_type != DataType::Text
-                        && super::declared_types::is_declared(state, table, &column.name, &push.node, pushed) =>
-                {
-                    continue;
+                Some(usual) if column.data_type == DataType::Text => {
+                    // This check visits all of the table's nodes, so an ordinary push must not reach it.
+                    if known.data_type != DataType::Text && is_declared(state, table, &column.name, &push.node, pushed)
+                    {
+                        continue;
+                    }
+                    (usual, format!("node {node} pushed strings"))
                 }
-                Some(usual) if column.data_type == DataType::Text => (usual, format!("node {node} pushed strings")),
                 // An earlier push of strings widened the column. It stays text after this push if another node has
                 // rows.
                 None if known.data_type == DataType::Text
