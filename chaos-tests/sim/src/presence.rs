@@ -25,7 +25,7 @@ pub(crate) enum Fault {
     DroppedSuccessor,
     /// A process took the lease from a healthy one.
     DisplacedHolder,
-    /// After several faults of replicas, a node turned stale or lost its lease, although its publisher was healthy.
+    /// After several faults of replicas, a node turned stale, expired or lost its lease, although its publisher was healthy.
     HeldUp,
 }
 
@@ -60,7 +60,7 @@ impl Presence {
 
         let name = Some(run).filter(is_healthy)?.process.name();
         let follows_two_faults = fault_ends[1].is_some_and(is_recent);
-        let is_held_up = follows_two_faults && matches!(node.status, NodeStatus::Up | NodeStatus::Stale);
+        let is_held_up = follows_two_faults && node.status != NodeStatus::Down;
         let fault = if is_held_up && fault != Fault::DroppedSuccessor { Fault::HeldUp } else { fault };
         let what = match fault {
             Fault::HeldUp => format!("faulty replicas held up the healthy {name}"),

@@ -125,6 +125,23 @@ fn data_survives_a_partition_and_arrives_with_the_next_retransmission() {
 }
 
 #[test]
+fn a_sender_stalls_while_its_acknowledgments_are_lost() {
+    with_server(async |_, mut stream| {
+        let started = Instant::now();
+        SERVER.set_link(Host::FIRST, Link::Down);
+        stream.write_u8(1).await.unwrap();
+        sleep(SECOND / 2).await;
+        stream.write_u8(2).await.unwrap();
+        sleep(7 * SECOND).await;
+        SERVER.set_link(Host::FIRST, Link::Healthy);
+        for (byte, tenths) in [(1, 126), (2, 131)] {
+            assert_eq!(stream.read_u8().await.unwrap(), byte);
+            assert_eq!(started.elapsed().as_millis() / 100, tenths);
+        }
+    });
+}
+
+#[test]
 fn a_slow_link_keeps_the_order_of_bytes_and_a_reset_ends_the_connection() {
     with_server(async |_, mut stream| {
         Host::FIRST.set_link(SERVER, Link::Slow(SECOND));

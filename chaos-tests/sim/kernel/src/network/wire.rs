@@ -1,7 +1,8 @@
 //! Packets in flight between hosts.
 //!
 //! Each direction of a connection delivers its packets in order. A packet that cannot arrive is retransmitted with
-//! Linux's backoff, so an old connection stays silent for some time after a partition has healed.
+//! Linux's backoff, so an old connection stays silent for some time after a partition has healed. If only the
+//! acknowledgments are lost, one packet arrives, and the next waits likewise.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddrV4;
@@ -72,12 +73,14 @@ pub(super) struct Wire {
     flows: BTreeMap<Route, Flow>,
     /// When each flow's first packet arrives.
     due: BTreeSet<(Duration, Route)>,
+    /// The routes whose last packet has arrived while the way back was down.
+    unacknowledged: BTreeSet<Route>,
 }
 
 impl Wire {
     pub(super) fn new(random: SmallRng) -> Self {
-        let (links, powered_off, flows, due) = Default::default();
-        Self { random, links, powered_off, flows, due }
+        let (links, powered_off, flows, due, unacknowledged) = Default::default();
+        Self { random, links, powered_off, flows, due, unacknowledged }
     }
 
     pub(super) fn send(&mut self, route: Route, packet: Packet, now: Duration) {
@@ -114,7 +117,9 @@ impl Wire {
             let flow = self.flows.get_mut(&route).expect("a due flow exists");
 
             let (from, to) = route.hosts();
-            if self.links.get(&(from, to)) == Some(&Link::Down) || self.powered_off.contains(&to) {
+            let is_down = |from, to| self.links.get(&(from, to)) == Some(&Link::Down);
+            let is_stalled = is_down(to, from) && self.unacknowledged.contains(&route);
+            if is_down(from, to) || is_stalled || self.powered_off.contains(&to) {
                 let first = if matches!(flow.packets[0].1, Packet::Open) { OPEN_RETRY } else { RETRY };
                 let wait = first.saturating_mul(2_u32.saturating_pow(flow.retransmissions)).min(RETRY_MAX);
                 flow.retransmissions += 1;
@@ -122,6 +127,11 @@ impl Wire {
                 continue;
             }
 
+            if is_down(to, from) {
+                self.unacknowledged.insert(route);
+            } else {
+                self.unacknowledged.remove(&route);
+            }
             let (_, packet) = flow.packets.pop_front().expect("a flow has packets");
             flow.retransmissions = 0;
             if let Some((arrival, _)) = flow.packets.front() {
