@@ -59,7 +59,7 @@ impl Link {
     }
 
     /// Whether an attempt should end early, so that its call has time for another replica. A slow replica gets the
-    /// whole time, because the abandoned attempt would only add to its work.
+    /// whole time, up to [`Link::wait_max`], because the abandoned attempt would only add to its work.
     pub fn may_leave_early(&self) -> bool {
         matches!(self.health, Health::Responsive { .. })
     }
