@@ -85,6 +85,12 @@ fn nodes_leave_a_slow_replica_that_hangs_in_time() {
 
 #[test]
 #[ignore = "area tier"]
+fn nodes_leave_a_replica_that_hangs_after_an_outage_in_time() {
+    passes("run relapse");
+}
+
+#[test]
+#[ignore = "area tier"]
 fn a_clock_jump_neither_shortens_nor_pauses_a_bake() {
     passes("run bake");
 }
@@ -114,12 +120,6 @@ mod known_faults {
     #[test]
     fn a_healthy_successor_is_dropped() {
         failing_run("successor", None, &["while the healthy successor n1.1 waited for the lease"]);
-    }
-
-    #[test]
-    #[ignore = "area tier"]
-    fn a_replica_that_hangs_after_an_outage_holds_up_its_nodes() {
-        failing_run("relapse", None, &["while faulty replicas held up the healthy"]);
     }
 }
 

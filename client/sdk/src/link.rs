@@ -2,6 +2,7 @@
 //!
 //! A replica that does not reply may hang, or the whole cluster may be slow. Leaving it cures the first and worsens the
 //! second: a connection costs more than a request, so a fleet that keeps reconnecting never lets the cluster catch up.
+//! A node therefore stays as long as its TTL allows, which the leader stretches only under a pace.
 //!
 //! This is a state machine without I/O. The caller supplies time and randomness, so that the server can simulate a fleet.
 
@@ -18,6 +19,10 @@ const OWN_PACE_PER_TTL: f64 = 1.5;
 
 /// The most that a node adds. Even if the leader has not stretched its timers, the node returns before it is down.
 const OWN_PACE_MAX: f64 = 6.0;
+
+/// Without a pace, a node stays at a silent replica only for this part of its TTL. It then has time for one more wait
+/// and for the two gaps before them, each a third of the TTL.
+const UNPACED_WAITS_PER_TTL: u32 = 6;
 
 /// The state of the calls and streams that share a connection.
 #[derive(Debug, Clone)]
@@ -38,10 +43,21 @@ enum Health {
     SlowReplica,
     /// Another replica would be no faster.
     SlowCluster,
-    /// The cluster was slow, and no request that was sent since then has had a reply.
-    SilentCluster { since: Instant },
+    /// The cluster was slow, and no request that was sent since then has had a reply. This many replicas were left.
+    SilentCluster { since: Instant, left: usize },
     /// The latest round reached no replica. The cluster will be slow when it returns, because all nodes reconnect.
     Unreachable,
+}
+
+/// What to do after a timeout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reaction {
+    /// Pause, and try the same replica again.
+    Stay,
+    /// Try the next replica at once.
+    Leave,
+    /// Pause, and try the next replica.
+    LeaveAndPause,
 }
 
 /// The latest news from the current replica.
@@ -81,7 +97,7 @@ impl Link {
 
     /// The cluster's pace, or more while it is silent.
     fn pace(&self, now: Instant) -> f64 {
-        let Health::SilentCluster { since } = self.health else { return self.pace };
+        let Health::SilentCluster { since, .. } = self.health else { return self.pace };
         self.pace + OWN_PACE_MAX.min(OWN_PACE_PER_TTL * (now - since).div_duration_f64(self.ttl))
     }
 
@@ -101,13 +117,21 @@ impl Link {
     /// Records a success, in an attempt that `took` this long.
     pub fn answered(&mut self, took: Duration, now: Instant) {
         self.contact = Contact::AnsweredAt(now);
-        if took >= PROMPT {
-            self.overloaded();
-        } else if self.pace > 1.0 {
-            // The cluster is near its capacity, so the next reply may be slow.
-            self.health = Health::SlowReplica;
+        let (is_slow, is_paced) = (took >= PROMPT, self.pace > 1.0);
+        self.health = if is_slow && is_paced {
+            Health::SlowCluster
+        } else if is_slow || is_paced {
+            // Near the cluster's capacity, the next reply may be slow too.
+            Health::SlowReplica
         } else {
-            self.health = Health::Responsive { left: 0 };
+            Health::Responsive { left: 0 }
+        };
+    }
+
+    /// Records that a replica has refused a request for a cause other than overload, such as a lost quorum.
+    pub fn refused(&mut self) {
+        if matches!(self.health, Health::SilentCluster { .. }) {
+            self.health = Health::SlowCluster;
         }
     }
 
@@ -119,28 +143,44 @@ impl Link {
         };
     }
 
-    /// Records the timeout of a request that was `sent` then, and returns whether to leave the replica.
-    pub fn timed_out(&mut self, replicas: usize, sent: Instant, now: Instant) -> bool {
+    /// Records the timeout of a request that was `sent` then.
+    pub fn timed_out(&mut self, replicas: usize, sent: Instant, now: Instant) -> Reaction {
         let silent_since = match self.contact {
             // The replica has just answered another request.
-            Contact::AnsweredAt(at) if at >= now - (now - sent) / 2 => return false,
+            Contact::AnsweredAt(at) if at >= now - (now - sent) / 2 => return Reaction::Stay,
             Contact::AnsweredAt(_) | Contact::None => now,
             Contact::SilentSince(since) => since,
         };
         self.contact = Contact::SilentSince(silent_since);
-        let left = match self.health {
-            Health::Responsive { left } => left + 1,
-            Health::SlowReplica => 1,
-            Health::SlowCluster | Health::Unreachable => {
-                self.health = Health::SilentCluster { since: sent };
-                return false;
-            }
-            // The cause may be this replica after all.
-            Health::SilentCluster { .. } => return now - silent_since >= self.ttl.mul_f64(self.pace),
+
+        let (since, left) = match self.health {
+            Health::Responsive { left } => return self.leave_hung_replica(left + 1, replicas),
+            Health::SlowReplica => return self.leave_hung_replica(1, replicas),
+            Health::SlowCluster | Health::Unreachable => (sent, 0),
+            Health::SilentCluster { since, left } => (since, left),
         };
+
+        // The cause may be this replica after all, so the wait is limited.
+        let stays = if self.pace > 1.0 {
+            now - silent_since < self.ttl.mul_f64(self.pace)
+        } else {
+            (now - silent_since) + (now - sent) < self.ttl / UNPACED_WAITS_PER_TTL
+        };
+        if stays {
+            self.health = Health::SilentCluster { since, left };
+            return Reaction::Stay;
+        }
+
+        // The node may have missed the start of an overload, so it pauses after each pass over the replicas.
+        let left = left + 1;
+        self.health = Health::SilentCluster { since, left };
+        if left.is_multiple_of(replicas) { Reaction::LeaveAndPause } else { Reaction::Leave }
+    }
+
+    fn leave_hung_replica(&mut self, left: usize, replicas: usize) -> Reaction {
         // At most half of the replicas can hang in a cluster that works.
         self.health = if left < replicas / 2 { Health::Responsive { left } } else { Health::SlowCluster };
-        true
+        Reaction::Leave
     }
 
     /// Records the end of a failed round, and whether it reached a replica.
@@ -163,6 +203,7 @@ impl Link {
 
 #[cfg(test)]
 mod tests {
+    use super::Reaction::{Leave, LeaveAndPause, Stay};
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -171,42 +212,58 @@ mod tests {
         Link::new(60 * SECOND)
     }
 
-    /// The seconds at which a replica is left, if a request times out every 10 s.
-    fn departures(link: &mut Link, replicas: usize, start: Instant) -> Vec<u32> {
-        let mut leaves = |second: &u32| {
-            let now = start + *second * SECOND;
-            let leaves = link.timed_out(replicas, now - 5 * SECOND, now);
-            if leaves {
+    fn paced_link() -> Link {
+        let mut link = link();
+        link.set_pace(1.5);
+        link
+    }
+
+    /// The seconds at which the reaction is `wanted`, if a request times out every 10 s.
+    fn seconds_of(wanted: Reaction, link: &mut Link, replicas: usize, start: Instant) -> Vec<u32> {
+        let mut seconds = Vec::new();
+        for second in (10..=120).step_by(10) {
+            let now = start + second * SECOND;
+            let reaction = link.timed_out(replicas, now - 5 * SECOND, now);
+            if reaction != Reaction::Stay {
                 link.moved();
             }
-            leaves
-        };
-        (10..=100).step_by(10).filter(&mut leaves).collect()
-    }
-
-    #[test]
-    fn half_of_the_replicas_are_left_at_once_and_others_at_the_limit() {
-        assert_eq!(departures(&mut link(), 1, Instant::now()), [10, 80]);
-        assert_eq!(departures(&mut link(), 3, Instant::now()), [10, 80]);
-        assert_eq!(departures(&mut link(), 5, Instant::now()), [10, 20, 90]);
-    }
-
-    #[test]
-    fn only_a_prompt_reply_ends_the_patience_after_an_outage() {
-        for (took, expected) in [(2 * SECOND, [70].as_slice()), (SECOND / 10, &[10, 80])] {
-            let (mut link, start) = (link(), Instant::now());
-            link.round_failed(false);
-            link.answered(took, start);
-            assert_eq!(departures(&mut link, 3, start), expected);
+            seconds.extend((reaction == wanted).then_some(second));
         }
+        seconds
     }
 
     #[test]
-    fn slow_replica_is_left_only_after_a_whole_call() {
+    fn paced_node_leaves_half_of_the_replicas_at_once_and_others_after_a_paced_ttl() {
+        assert_eq!(seconds_of(Leave, &mut paced_link(), 3, Instant::now()), [10, 110]);
+        assert_eq!(seconds_of(Leave, &mut paced_link(), 5, Instant::now()), [10, 20, 120]);
+    }
+
+    #[test]
+    fn unpaced_node_stays_only_if_its_ttl_leaves_time_for_another_wait() {
+        assert_eq!(seconds_of(Stay, &mut link(), 3, Instant::now()), [20, 40, 60, 80, 100, 120]);
+        assert_eq!(seconds_of(Stay, &mut Link::new(15 * SECOND), 3, Instant::now()), [0; 0]);
+    }
+
+    #[test]
+    fn node_pauses_after_each_pass_over_silent_replicas() {
+        let link = || Link::new(15 * SECOND);
+        assert_eq!(seconds_of(LeaveAndPause, &mut link(), 3, Instant::now()), [40, 70, 100]);
+        assert_eq!(seconds_of(LeaveAndPause, &mut link(), 5, Instant::now()), [70, 120]);
+    }
+
+    #[test]
+    fn slow_reply_after_an_outage_blames_only_its_replica() {
+        let (mut link, start) = (link(), Instant::now());
+        link.round_failed(false);
+        link.answered(2 * SECOND, start);
+        assert_eq!(link.wait_max(), 30 * SECOND);
+    }
+
+    #[test]
+    fn slow_replica_is_not_left_early() {
         let (mut link, start) = (link(), Instant::now());
         link.answered(2 * SECOND, start);
         assert!(!link.may_leave_early());
-        assert_eq!(departures(&mut link, 3, start), [10, 80]);
         link.answered(SECOND / 10, start);
         assert!(link.may_leave_early());
         link.overloaded();
@@ -215,18 +272,17 @@ mod tests {
 
     #[test]
     fn slow_replica_of_a_paced_cluster_is_left_only_at_the_limit() {
-        let (mut link, start) = (link(), Instant::now());
-        link.set_pace(1.5);
+        let (mut link, start) = (paced_link(), Instant::now());
         link.answered(2 * SECOND, start);
-        assert_eq!(departures(&mut link, 3, start), [100]);
+        assert_eq!(seconds_of(Leave, &mut link, 3, start), [100]);
     }
 
     #[test]
     fn replica_that_has_just_answered_another_request_is_not_left() {
         let (mut link, start) = (link(), Instant::now());
         link.answered(SECOND / 10, start + 4 * SECOND);
-        assert!(!link.timed_out(3, start, start + 5 * SECOND));
-        assert!(link.timed_out(3, start + 3 * SECOND, start + 8 * SECOND));
+        assert_eq!(link.timed_out(3, start, start + 5 * SECOND), Stay);
+        assert_eq!(link.timed_out(3, start + 3 * SECOND, start + 8 * SECOND), Leave);
     }
 
     #[test]
@@ -238,6 +294,8 @@ mod tests {
         assert_eq!(range(&link, 60), [1.0, 1.0], "one replica may hang");
         link.timed_out(3, start, start + SECOND);
         assert_eq!([range(&link, 60), range(&link, 3_600)], [[1.75, 2.5], [4.0, 7.0]]);
+        link.refused();
+        assert_eq!(range(&link, 60), [1.0, 1.0], "a replica without a quorum is not overloaded");
         link.set_pace(5.0);
         link.answered(2 * SECOND, start);
         assert_eq!(range(&link, 60), [3.0, 5.0]);

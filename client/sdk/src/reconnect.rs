@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::attempt::Attempt;
 use crate::backoff::Backoff;
+use crate::link::Reaction;
 use crate::transport::{Endpoint, Endpoints};
 
 /// The shortest pause. A replica that fails ends all its streams at once.
@@ -62,7 +63,7 @@ impl Reconnector {
             Attempt::Final(_) | Attempt::Certain(_) => self.endpoints.is_confirmed(&endpoint),
             Attempt::NotReached(_) => false,
             _ if self.opened_at.is_none() && self.attempted_at.elapsed() >= SLOW_AFTER => {
-                !self.endpoints.timed_out(&endpoint, self.attempted_at)
+                self.endpoints.timed_out(&endpoint, self.attempted_at) == Reaction::Stay
             }
             _ => false,
         };

@@ -14,7 +14,7 @@ use unum_proto::pki::tls::Certificates;
 use crate::Error;
 use crate::attempt::{Attempt, NO_TIME, Time};
 use crate::backoff::Backoff;
-use crate::link::Link;
+use crate::link::{Link, Reaction};
 use crate::transport::{Endpoint, Endpoints, explain_wrong_port};
 
 /// With several endpoints, an attempt gets the remaining time divided by this, which leaves time for failover.
@@ -139,8 +139,16 @@ where
             let (ends_round, leaves) = match &failure {
                 _ if !backoff.is_background() => (false, true),
                 Attempt::Unknown(_) | Attempt::Retry(_) | Attempt::Unavailable { .. } if took >= time.share => {
-                    let leaves = call.can_judge(time) && endpoints.timed_out(&endpoint, attempted_at);
-                    (!leaves, leaves)
+                    let reaction = if call.can_judge(time) {
+                        endpoints.timed_out(&endpoint, attempted_at)
+                    } else {
+                        Reaction::Stay
+                    };
+                    (reaction != Reaction::Leave, reaction != Reaction::Stay)
+                }
+                Attempt::Busy { .. } | Attempt::Unavailable { .. } => {
+                    endpoints.with_link(Link::refused);
+                    (false, true)
                 }
                 Attempt::Overloaded { retry_after, .. } if can_wait(*retry_after) => {
                     endpoints.with_link(Link::overloaded);

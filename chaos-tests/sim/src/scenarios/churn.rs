@@ -134,8 +134,8 @@ impl Churn {
     fn check_changes(&mut self) -> anyhow::Result<()> {
         for change in self.observer.take_changes() {
             match self.presence.check(&self.apps, change) {
-                // The scenarios `successor` and `relapse` fail on these known faults.
-                Some((Fault::DroppedSuccessor | Fault::HeldUp, what)) => tracing::warn!("known fault: {what}"),
+                // The scenario `successor` fails on this known fault.
+                Some((Fault::DroppedSuccessor, what)) => tracing::warn!("known fault: {what}"),
                 Some((_, what)) => bail!(what),
                 None => {}
             }

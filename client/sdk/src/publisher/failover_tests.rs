@@ -214,8 +214,9 @@ async fn slow_replicas_keep_no_connection_after_the_failover() {
 }
 
 #[tokio::test]
-async fn publisher_stops_reconnecting_when_all_replicas_are_slow() {
+async fn paced_publisher_stops_reconnecting_when_all_replicas_are_slow() {
     let (replicas, client) = cluster(3, Duration::from_secs(2)).await;
+    replicas.iter().for_each(|replica| replica.pace_percent.store(150, Ordering::SeqCst));
     let mut publisher = publisher(&client, "a");
     publisher.push(Vec::new()).await.unwrap();
     replicas.iter().for_each(|replica| replica.set(Mode::Frozen));

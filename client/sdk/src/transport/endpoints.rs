@@ -22,7 +22,7 @@ use super::dialer::{Dialer, Keepalive};
 use super::option_names::OptionNames;
 use super::shared_pushes::SharedPushes;
 use crate::Error;
-use crate::link::Link;
+use crate::link::{Link, Reaction};
 
 /// The maximum number of publishers that share a connection. This allows four HTTP/2 streams per publisher (pushes,
 /// configuration, kill requests, and registration or reports), and leaves 64 streams for queries.
@@ -290,15 +290,19 @@ impl Endpoints {
         access(&mut lock(&self.cursor.position).link)
     }
 
-    /// Records that `endpoint` has not answered a request that was `sent` then, and returns whether to leave it.
-    pub(crate) fn timed_out(&self, endpoint: &Endpoint, sent: Instant) -> bool {
+    /// Records that `endpoint` has not answered a request that was `sent` then.
+    pub(crate) fn timed_out(&self, endpoint: &Endpoint, sent: Instant) -> Reaction {
         let mut position = lock(&self.cursor.position);
-        let leaves = !position.is_at(endpoint) || position.link.timed_out(self.len(), sent, Instant::now());
-        if leaves {
+        let reaction = if position.is_at(endpoint) {
+            position.link.timed_out(self.len(), sent, Instant::now())
+        } else {
+            Reaction::Leave
+        };
+        if reaction != Reaction::Stay {
             // A stream may keep the connection open. Behind a proxy, a new one can lead to another replica.
             lock(&self.cursor.connections).retain(|used| used.as_ptr() != Arc::as_ptr(endpoint));
         }
-        leaves
+        reaction
     }
 
     /// Records the end of a failed round. After one of background work that reached no replica, new connections wait

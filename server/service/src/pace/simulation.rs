@@ -10,7 +10,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::time::Instant;
-use unum_sdk::link::Link;
+use unum_sdk::link::{Link, Reaction};
 
 use super::controller::{Controller, Decision, Load, PERIOD};
 
@@ -195,7 +195,7 @@ impl Simulation {
                 Event::Call => node.called_at = self.now,
                 Event::Retry => {}
                 Event::Timeout => {
-                    if node.link.timed_out(REPLICAS, node.sent_at, self.now) {
+                    if node.link.timed_out(REPLICAS, node.sent_at, self.now) != Reaction::Stay {
                         node.link.moved();
                         node.connection = Connection::None;
                     }
