@@ -8,7 +8,7 @@ import re
 import ssl
 import uuid
 import warnings
-from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, Self, TypeVar, overload
@@ -229,11 +229,11 @@ class Client(AttributeHint):
     def follow(self, sql: str, parameters: Sequence[object] = (), *, row: type | None = None) -> Follower[Any]:
         """Keeps the result of a SELECT current in the background. It needs no reachable cluster.
 
-        The rows are dicts, or instances of `row` as in `Result.decode`.
+        The rows are dicts, or instances of `row` as in `Result.decode`. Unlike the client, a follower moves to a
+        restored cluster, where its revisions start again.
         """
-        body = follow_body(sql, parameters, self._timeout)
         transport = self._transport
-        return Follower(Request(body=body, row=row, timeout_s=self._timeout, transport=lambda: transport))
+        return Follower(follow_request(sql, parameters, row, self._timeout, lambda: transport))
 
     def _batches(
         self, sql: str, parameters: Sequence[object], interval: float, interrupt: Interrupt
@@ -270,12 +270,15 @@ class Client(AttributeHint):
         return _encode_statement(sql, parameters, self._timeout, min_revision=self._transport.revision, **options)
 
 
-def follow_body(sql: str, parameters: Sequence[object], timeout_s: float) -> bytes:
+def follow_request(
+    sql: str, parameters: Sequence[object], row: type | None, timeout_s: float, transport: Callable[[], Transport]
+) -> Request:
     """It needs no `min_revision`, because the first event of each stream is linearizable."""
     if callable(parameters):
         raise ProgrammingError("follow takes no callback, and the class of its rows as a keyword: row=Peer")
     _check_statement(sql, parameters)
-    return _encode_statement(sql, parameters, timeout_s)
+    body = _encode_statement(sql, parameters, timeout_s)
+    return Request(body=body, is_read=bool(_READ.match(sql)), row=row, timeout_s=timeout_s, transport=transport)
 
 
 def _encode_statement(sql: str, parameters: Sequence[object], timeout_s: float, **options: object) -> bytes:

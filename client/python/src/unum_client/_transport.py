@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 from urllib.parse import urlsplit
 
-from . import errors
+from . import _close_on_fork, errors
 from ._diagnostic import decode_diagnostic
 from ._keep_alive import Connection, KeepAlive, is_reusable_after
 
@@ -206,6 +206,7 @@ class Transport:
             self._tls: ssl.SSLContext | None = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         else:
             self.load_certs()
+        self._login = user, password
         credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
         self._headers = {} if user is None else {"Authorization": f"Basic {credentials}"}
         _TRANSPORTS.add(self)
@@ -243,6 +244,11 @@ class Transport:
         with self._lock:
             self.cluster, self.revision = None, 0
 
+    def unpinned_copy(self) -> "Transport":
+        """A transport with the same endpoints and credentials, for whichever cluster they serve now."""
+        user, password = self._login
+        return Transport(self.endpoints, self._certs, user, password, defers_certs=True)
+
     def observe(self, revision: int, cluster: str | None = None) -> None:
         """Ignores a late response of a `cluster` that another thread has unpinned."""
         with self._lock:
@@ -266,10 +272,12 @@ class Transport:
         grace: float = GRACE_S,
         on_connect: Callable[[socket.socket], object] | None = None,
         keep_alive: KeepAlive | None = None,
+        connection: Connection | None = None,
     ) -> Iterator[HTTPResponse]:
         """Makes one attempt and yields its successful response.
 
         The attempt has its own connection, unless it is given `keep_alive`. The request must then be safe to repeat.
+        A `connection` from `connect` is used instead of a new one, and closed like it.
         """
         host, port = self.addresses[replica]
         pinned = {} if self.cluster is None else {CLUSTER_HEADER: self.cluster}
@@ -283,18 +291,17 @@ class Transport:
                 http.request("POST", path, body, {**self._headers, **pinned, **headers})
             return http.getresponse()
 
-        connection = keep_alive.take(replica, self._tls) if keep_alive else None
+        response = None
         try:
-            if connection:
+            if keep_alive and (connection := keep_alive.take(replica, self._tls)):
                 try:
                     response = send(connection.http)
                 except _CLOSED:
                     # A replica may close an idle connection at any time, so this is not a failure.
                     connection.http.close()
                     connection = None
-            if not connection:
-                connection = self._connect(replica, timeout)
-                response = send(connection.http)
+            connection = connection or self.connect(replica, timeout)
+            response = response or send(connection.http)
             with response:
                 self._check_cluster(response, f"{host}:{port}")
                 self._check(response)
@@ -314,7 +321,7 @@ class Transport:
             if connection:
                 connection.http.close()
 
-    def _connect(self, replica: int, timeout: float) -> Connection:
+    def connect(self, replica: int, timeout: float, *, closes_on_fork: bool = False) -> Connection:
         host, port = self.addresses[replica]
         try:
             self.load_certs()
@@ -326,7 +333,10 @@ class Transport:
         http = HTTPSConnection(host, port, context=tls) if tls else HTTPConnection(host, port)
         http.timeout = min(timeout, CONNECT_TIMEOUT_S)
         try:
-            http.connect()
+            if closes_on_fork:
+                http.sock = _close_on_fork.connect(host, port, tls, http.timeout)
+            else:
+                http.connect()
         except OSError as error:
             http.close()
             failure = NotConnectedError(f"cannot connect to {host}:{port}: {error}; {_connect_remedy(error)}")

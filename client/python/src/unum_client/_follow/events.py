@@ -1,6 +1,7 @@
 """Parses the server-sent events of `/v1/follow`, and applies their changes. A malformed one raises `ValueError`."""
 
 import json
+import math
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -107,6 +108,25 @@ def _parse(fields: dict[bytes, bytes], began_at: float) -> Event:
         )
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"malformed event: {error!r}") from error
+
+
+def stale_snapshot(result: dict[str, Any]) -> Event:
+    """Converts a result of `/v1/query`, whose age is unknown."""
+    rows = result["rows"]
+    return Event(
+        id="",
+        columns=tuple(decode_columns(result["columns"])),
+        removed_at=[],
+        added_at=list(range(len(rows))),
+        added=[_ENCODER.encode(row) for row in rows],
+        row_count=len(rows),
+        revision=_unsigned(result, "revision"),
+        confirmed_at=-math.inf,
+        nodes_up=_unsigned(result, "nodes_up"),
+        nodes_total=_unsigned(result, "nodes_total"),
+        warnings=tuple(result["warnings"]),
+        diagnostics=tuple(decode_warnings(result)),
+    )
 
 
 def _parse_id(sent: bytes) -> str:

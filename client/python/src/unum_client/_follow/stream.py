@@ -21,12 +21,12 @@ class Request:
     """What to follow, and where."""
 
     body: bytes
+    # Only `/v1/follow` refuses a statement that writes.
+    is_read: bool
     row: type | None
     timeout_s: float
     # A node's transport changes when it starts or stops.
     transport: Callable[[], Transport]
-    # Called when only the replicas of another cluster respond.
-    on_other_cluster: Callable[[], object] = lambda: None
 
 
 class Stream:

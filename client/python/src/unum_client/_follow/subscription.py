@@ -2,6 +2,7 @@
 
 One thread reads the active stream, and replaces it when it fails. To confirm a revision, a second thread opens a
 candidate. Its first event makes it the active stream, and the first thread ends. A failed candidate changes nothing.
+Until the first result, a further thread looks for a stale one.
 """
 
 import logging
@@ -15,14 +16,18 @@ from typing import Any
 
 from .._backoff import JITTER
 from ..errors import Error, InterfaceError, OperationalError
+from .restores import MovingTransport
 from .result import LiveResult, Position, without_frames
 from .retries import Retries
+from .stale import read_without_quorum
 from .stream import Request, Stream
 
 _LOG = logging.getLogger("unum_client")
 
 # How long the active stream gets to deliver a revision. It doubles, because the revision may not exist yet.
 CONFIRM_PAUSE_MIN_S, CONFIRM_PAUSE_MAX_S = 0.02, 1.0
+# How long a new follower waits for a current result before it asks for a stale one. It outlasts an election.
+STALE_AFTER_S = 3.0
 
 _OPEN: set["Subscription"] = set()
 
@@ -32,7 +37,8 @@ class Subscription:
         # The program reads these two without the lock.
         self.result: LiveResult[Any] | None = None
         self.error: Error | None = None
-        self._request = request
+        self._transport = MovingTransport(request.transport)
+        self._request = replace(request, transport=self._transport.get)
         self._endpoint_count = len(request.transport().addresses)
         # Its lock is reentrant, so a signal handler or a finalizer may call `close`.
         self._changed = threading.Condition()
@@ -57,6 +63,11 @@ class Subscription:
                 self._active = self._start(JITTER.randrange(self._endpoint_count))
             except RuntimeError as error:
                 self._set_error(OperationalError(f"cannot start the follower's thread: {error}"))
+                return
+            if self._request.is_read and not self._position:
+                # Without this thread, the follower only waits for a quorum.
+                with suppress(RuntimeError):
+                    threading.Thread(target=self._start_stale, name="unum follow", daemon=True).start()
 
     def close(self) -> None:
         if self._is_closed:
@@ -131,12 +142,33 @@ class Subscription:
                 return
             retry = retries.record(error)
             if retry.found_only_other_cluster:
-                self._request.on_other_cluster()
+                self._transport.move()
             # A failover that succeeds at once is not worth a warning.
             if retry.pause_s and not stream.has_delivered:
                 self._log(error)
             stream = successor
             stream.interrupt.sleep(retry.pause_s)
+
+    def _start_stale(self) -> None:
+        """Gives a follower that has no result one that is not current, while the cluster has no quorum."""
+
+        def is_settled() -> bool:
+            return bool(self._position or self.result or self._is_closed)
+
+        while True:
+            with self._changed:
+                if self._changed.wait_for(is_settled, STALE_AFTER_S):
+                    return
+            # A replica that finds fault with the request would do so again.
+            if self.error and (self.error.status or 503) < 500:
+                continue
+
+            result = read_without_quorum(self._request)
+            with self._changed:
+                if result and not is_settled():
+                    error = OperationalError("the cluster has no quorum, so these rows may be of any age")
+                    self.result = replace(result, error=error)
+                    self._set_error(error)
 
     def _read(self, stream: Stream) -> Error | None:
         """Returns why the stream failed, or None if it is no longer needed."""

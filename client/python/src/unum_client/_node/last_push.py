@@ -60,6 +60,7 @@ class LastPush:
             self._collected = self._collector.collect_last(COLLECT_SHARE * (deadline - time.monotonic()))
         collected = self._collected
         snapshots = self._collector.snapshots(collected, is_last=True)
-        pushed = self._pusher.push(self._describe_node(self._lease), snapshots, collected.stale)
+        # It is urgent, because the node stays in results until the release that follows.
+        pushed = self._pusher.push(self._describe_node(self._lease), snapshots, collected.stale, is_urgent=True)
         self._collector.pushed(collected, pushed)
         return collected, pushed

@@ -24,6 +24,8 @@ RETRY_FOR_S = 5.0
 REGISTER_ATTEMPTS_MAX = 5
 # As in the Rust SDK. A replica of the previous release can serve at this level.
 FEATURE_LEVEL_MIN = 4
+# From this level on, replicas watch presence streams and know the status `stopped`.
+PRESENCE_LEVEL = 6
 
 _RETRYABLE = (408, 429, 503, 504)
 
@@ -163,7 +165,9 @@ class Lease:
         self.key = {"node_type": node_type, "id": node_id}
         self.epoch: int | None = None
         self._api, self._after, self._sequence = api, 0, 0
-        # Set while the cluster's feature level is too low. Over HTTP, only the reply to a push has the level.
+        # The level that the cluster is known to have reached, or 0. Over HTTP, a registration does not tell it.
+        self.feature_level = 0
+        # Set while the cluster's feature level is too low.
         self._level_error: str | None = None
         self._instance = {
             "id": instance or os.urandom(16).hex(),
@@ -189,7 +193,7 @@ class Lease:
                 raise HeldError(reply["held"])
             if "epoch" in reply:
                 self.epoch = self._after = reply["epoch"]
-                self._sequence = 0
+                self._sequence = self.feature_level = 0
                 return
             self._after = reply["last_epoch"]
         raise HeldError("other publishers keep registering this node; use another node ID")
@@ -215,7 +219,8 @@ class Lease:
         body = b'{"node":%b,"epoch":%d,"sequence":%d,%b}' % (node, self.epoch or 0, self._sequence, fields)
         reply = self._api.call("/v1/ingest/publish", body, is_urgent=is_urgent)
 
-        if (level := reply["feature_level"]) < FEATURE_LEVEL_MIN:
+        level = self.feature_level = reply["feature_level"]
+        if level < FEATURE_LEVEL_MIN:
             cause = f"the cluster is at feature level {level}, and this client needs level {FEATURE_LEVEL_MIN}"
             self._level_error = f"{cause}; run `unum upgrade finalize`"
             raise OperationalError(self._level_error)
@@ -223,5 +228,9 @@ class Lease:
         return reply
 
     def release(self, *, remove: bool, deadline: float) -> None:
-        body = to_json({"node": self.key, "epoch": self.epoch, "remove": remove})
-        DeadlineApi(self._api, deadline).call("/v1/ingest/release", body)
+        """Removes the node, or turns it `stopped`. Later pushes of the epoch are stored, but do not revive it."""
+        request = {"node": self.key, "epoch": self.epoch, "remove": remove}
+        # Earlier releases refuse the field.
+        if not remove and self.feature_level >= PRESENCE_LEVEL:
+            request["stopped"] = True
+        DeadlineApi(self._api, deadline).call("/v1/ingest/release", to_json(request))

@@ -14,18 +14,20 @@ from pathlib import Path
 from typing import Any, Self, TypeVar, overload
 
 from .._built_in_tables import is_built_in
-from .._client import TIMEOUT_S, Client, Result, follow_body
-from .._follow import Follower, Request
+from .._client import TIMEOUT_S, Client, Result, follow_request
+from .._follow import Follower
 from .._transport import Transport
 from .._values import Row
 from ..errors import InterfaceError, OtherClusterError, ProgrammingError
 from .declaration import parse_declaration
 from .declarations_table import DECLARATIONS_TABLE, Process
+from .loop_watchdog import LoopWatchdog
 from .names import check_name
-from .options import Options
+from .options import LOOP_TIMEOUT_S, Options
 from .publisher import Publisher
 from .setting import Setting
 from .settings_file import default_path
+from .sigterm import DelayedSigterm
 from .slots import SLOTS_MAX
 from .status import NodeStatus, SettingsOrigin
 from .tables import Table
@@ -44,6 +46,7 @@ TABLES_MAX = 62
 DECLARING_TABLES_MAX = TABLES_MAX - 1
 INTERVAL_MIN_S, INTERVAL_MAX_S = 0.1, 3600
 WAIT_MAX_S = 3600
+LOOP_TIMEOUT_MIN_S = 0.1
 
 # The publishers that this process has started and not yet stopped.
 _RUNNING: set[Publisher] = set()
@@ -58,6 +61,9 @@ class Node:
     removed when it ends. `settings_file` keeps the cluster's last values for a start at which the cluster does not
     answer within a second. By default it is in `UNUM_STATE_DIR` or systemd's `STATE_DIRECTORY`, if either is set.
     `ignore_pace` keeps the interval while an overloaded cluster asks for fewer pushes.
+
+    `async with node:` starts and stops it off the event loop. While that loop has been blocked for `loop_timeout`, the
+    node does not push, and the cluster takes it for crashed.
     """
 
     def __init__(
@@ -77,6 +83,7 @@ class Node:
         workers: bool = False,
         settings_file: str | os.PathLike[str] | None = None,
         ignore_pace: bool = False,
+        loop_timeout: float | timedelta = LOOP_TIMEOUT_S,
     ) -> None:
         if workers and os.name != "posix":
             raise InterfaceError("workers=True requires a Unix system; give each process its own ID")
@@ -110,11 +117,13 @@ class Node:
             workers=workers,
             settings_file=None if settings_file is None else _absolute_path("settings_file", settings_file),
             ignore_pace=ignore_pace,
+            loop_timeout_s=_seconds("loop_timeout", loop_timeout, LOOP_TIMEOUT_MIN_S, WAIT_MAX_S),
         )
         self._tables: dict[str, Table] = {}
         self._settings: dict[str, Setting[Any]] = {}
         self._publisher: Publisher | None = None
         self._process = Process()
+        self._watchdog: LoopWatchdog | None = None
 
     def table(
         self,
@@ -168,7 +177,7 @@ class Node:
     def start(self, *, wait: float | timedelta | None = None) -> Self:
         """Starts publishing, unless this process already does. It needs no reachable cluster.
 
-        A node with settings waits for their current values for up to 2 seconds, so call it through a thread in async
+        A node with settings waits for their current values for up to 2 seconds, so use `async with node:` in async
         code. `wait=0` returns at once.
 
         Another `wait` is the longest time to wait for the settings and also for the first push. A failure ends it after
@@ -235,18 +244,8 @@ class Node:
     def follow(self, sql: str, parameters: Sequence[object] = (), *, row: type[_T]) -> Follower[_T]: ...
 
     def follow(self, sql: str, parameters: Sequence[object] = (), *, row: type | None = None) -> Follower[Any]:
-        """Like `Client.follow`, with the node's endpoints and credentials. `start` and `stop` do not affect it.
-
-        After a restore it moves to the new cluster with the node, and its revisions start again.
-        """
-        request = Request(
-            body=follow_body(sql, parameters, TIMEOUT_S),
-            row=row,
-            timeout_s=TIMEOUT_S,
-            transport=self._transport,
-            on_other_cluster=self._idle_transport.unpin,
-        )
-        return Follower(request)
+        """Like `Client.follow`, with the node's endpoints and credentials. `start` and `stop` do not affect it."""
+        return Follower(follow_request(sql, parameters, row, TIMEOUT_S, self._transport))
 
     def status(self) -> NodeStatus:
         """Returns the node's state in this process, without contacting the cluster."""
@@ -254,10 +253,25 @@ class Node:
             return publisher.status()
         return NodeStatus(id=self._options.id, error="the node is not running in this process")
 
+    def withdraw_on_sigterm(self, drain: float | timedelta = 1) -> Self:
+        """Makes SIGTERM turn the node `stopped` at once, and reach its present handler only `drain` later.
+
+        A server thus leaves the results before it closes its port, and the last push still counts the requests in
+        between. Call it after the server has set its handler. Outside the main thread, it has no effect.
+        """
+        DelayedSigterm(self._withdraw, _seconds("drain", drain, 0, WAIT_MAX_S)).install()
+        return self
+
+    def _withdraw(self) -> bool:
+        """Returns whether the node was running."""
+        if publisher := self._running():
+            publisher.withdraw()
+        return publisher is not None
+
     def stop(self) -> None:
         """Stops publishing and releases the lease, within `stop_timeout`. The interpreter's exit does the same.
 
-        A node with counters first calls its providers and pushes once more.
+        The node turns `stopped`, or is removed. One with counters first calls its providers and pushes once more.
         """
         if publisher := self._running():
             self._publisher = None
@@ -268,6 +282,23 @@ class Node:
 
     def __exit__(self, *_: object) -> None:
         self.stop()
+
+    async def __aenter__(self) -> Self:
+        # Imported here, because other programs should not pay for it.
+        import asyncio
+
+        await asyncio.to_thread(self.start)
+        on_change = self._require_running().set_loop_blocked
+        self._watchdog = LoopWatchdog(asyncio.get_running_loop(), self._options.loop_timeout_s, on_change)
+        self._watchdog.start()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        import asyncio
+
+        if self._watchdog:
+            self._watchdog.close()
+        await asyncio.to_thread(self.stop)
 
     def _running(self) -> Publisher | None:
         """A forked child has its parent's publisher in memory, and must not touch it."""

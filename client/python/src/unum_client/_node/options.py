@@ -12,8 +12,12 @@ TTL_MIN_S = 3.0
 PROVIDER_TIMEOUT_MIN_S, PROVIDER_TIMEOUT_MAX_S = 1.0, 10.0
 # While another publisher has the lease, or the program waits in `push_now`.
 RETRY_PAUSE_MAX_S = 1.0
+# During the first of those pauses, in which the cluster notices a predecessor's crash.
+FIRST_RETRY_PAUSE_S = 0.2
 # After a rejection, which is unlikely to end soon.
 SLOW_RETRY_PAUSE_MAX_S = 5.0
+# How long an event loop may be blocked by default.
+LOOP_TIMEOUT_S = 3.0
 
 # Makes the cluster mark a table as stale if it is rejected, or has the rows of an earlier process.
 ALL_TABLES_LABEL = "unum.pushes_all_tables"
@@ -34,6 +38,7 @@ class Options:
     workers: bool
     settings_file: Path | None
     ignore_pace: bool = False
+    loop_timeout_s: float = LOOP_TIMEOUT_S
 
     @property
     def ttl_ms(self) -> int:

@@ -34,6 +34,7 @@ CERTIFICATES = Topic("cannot reload the certificates; keeping the current ones",
 SETTINGS = Topic("cannot receive settings", "settings are received again")
 SETTINGS_FILE = Topic("ignoring the settings file", "the settings file is up to date again")
 WORKERS = Topic("cannot remove the nodes of ended workers", "the nodes of ended workers are removed again")
+EVENT_LOOP = Topic("suspending pushes", "the event loop runs again")
 
 
 def table_topic(name: str) -> Topic:

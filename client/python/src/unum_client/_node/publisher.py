@@ -15,11 +15,12 @@ from .collector import Collected, Collector
 from .declarations_table import Process
 from .desired import Desired, config_table
 from .last_push import LastPush
-from .lease import Api, DeadlineApi, HeldError, Lease, is_outage
+from .lease import Api, DeadlineApi, HeldError, Lease, StoppedError, is_outage
 from .membership import Membership
 from .node_info import COLUMNS, NodeInfo
-from .options import ALL_TABLES_LABEL, IN_MEMORY_LABEL, Options
-from .problems import CERTIFICATES, PUSH, SETTINGS_FILE, WORKERS, Problems, describe
+from .options import ALL_TABLES_LABEL, FIRST_RETRY_PAUSE_S, IN_MEMORY_LABEL, RETRY_PAUSE_MAX_S, Options
+from .presence import Presence
+from .problems import CERTIFICATES, EVENT_LOOP, PUSH, SETTINGS_FILE, WORKERS, Problems, describe
 from .pushes import Pusher
 from .schedule import Schedule
 from .setting import Setting
@@ -66,6 +67,7 @@ class Publisher:
         self._problems = Problems(f"{options.node_type}/{options.id}", self._stopping)
         self._api = Api(transport, self._stopping, options.interval_s)
         self._membership = Membership(self._api, options)
+        self._presence = Presence(transport, self._request_push)
         info = NodeInfo()
         built_in = [Table("node_info", lambda: [info.read() | self._identity()], columns=COLUMNS)]
         # It comes before the program's tables, because it cannot be sent in parts.
@@ -96,11 +98,14 @@ class Publisher:
         self._session: Session | None = None
         self._is_in_outage = False
         self._sweep_at = 0.0
+        # Since when every attempt has found the lease held.
+        self._held_since: float | None = None
 
         # Guards the following. Its lock is reentrant, so a signal handler may call `stop` or `status`.
         self._changed = threading.Condition()
         self._is_ready = False
         self._found_lease_held = False
+        self._is_withdrawn = self._is_loop_blocked = False
         self._awaits_file = self._file is not None
         self._revision: int | None = None
         # Each `push_now` takes the next ticket. A push serves the tickets taken before its rows were collected.
@@ -114,6 +119,7 @@ class Publisher:
         try:
             # Started now, because Python 3.12 starts no thread during its exit.
             threading.Thread(target=self._stop_when_asked, name="unum stop", daemon=True).start()
+            threading.Thread(target=self._presence.run, name="unum presence", daemon=True).start()
             if self._counter_tables:
                 self._collector.start()
             if self._file:
@@ -157,7 +163,7 @@ class Publisher:
             return NodeStatus(
                 id=self._id,
                 revision=self._revision,
-                error=self._problems.cause(PUSH),
+                error=self._problems.cause(EVENT_LOOP) or self._problems.cause(PUSH),
                 table_errors=self._collector.errors(),
                 certificate_error=self._problems.cause(CERTIFICATES),
                 settings_origin=self._desired.origin,
@@ -173,8 +179,7 @@ class Publisher:
 
     def _await_push(self, timeout_s: float) -> int:
         with self._changed:
-            self._tickets = ticket = self._tickets + 1
-            self._changed.notify_all()
+            ticket = self._request_push()
             self._changed.wait_for(
                 lambda: max(self._served, self._denied) >= ticket or self._stopping.is_set(), timeout_s
             )
@@ -185,6 +190,54 @@ class Publisher:
             what = "failed" if self._denied >= ticket else f"was not committed within {timeout_s:g} s"
             cause = self._problems.cause(PUSH)
             raise OperationalError(f"the push {what}, and the node keeps trying" + (f": {cause}" if cause else ""))
+
+    def _request_push(self) -> int:
+        """Returns the ticket."""
+        with self._changed:
+            self._tickets += 1
+            self._changed.notify_all()
+            return self._tickets
+
+    def set_loop_blocked(self, is_blocked: bool) -> None:
+        """While its event loop is blocked, the process looks as if it had crashed."""
+        if is_blocked:
+            self._problems.begin(EVENT_LOOP, f"the event loop has been blocked for {self._options.loop_timeout_s:g} s")
+        else:
+            self._problems.end(EVENT_LOOP)
+
+        with self._changed:
+            self._is_loop_blocked = is_blocked
+            if is_blocked:
+                self._presence.drop()
+            else:
+                self._request_push()
+
+    def withdraw(self) -> None:
+        """Turns the node `stopped`, but keeps its epoch for the last push."""
+        with self._changed:
+            self._is_withdrawn = True
+
+        lease = self._membership.lease
+        deadline = time.monotonic() + self._options.stop_timeout_s
+        try:
+            if lease and lease.epoch is not None:
+                lease.release(remove=False, deadline=self._release_deadline(deadline))
+        except Error as error:
+            self._problems.warn(f"cannot withdraw; the node leaves the results after its TTL: {describe(error)}")
+        finally:
+            self._presence.drop()
+
+    def _release_deadline(self, deadline: float) -> float:
+        return min(deadline, time.monotonic() + OUTAGE_RELEASE_TIMEOUT_S) if self._is_in_outage else deadline
+
+    def _is_suspended(self) -> bool:
+        """Whether the node must not show that it is alive. Only `push_now` overrides that."""
+        return (self._is_withdrawn or self._is_loop_blocked) and time.monotonic() >= self._awaited_until
+
+    def _hold_presence(self, lease: Lease) -> None:
+        with self._changed:
+            if not (self._is_withdrawn or self._is_loop_blocked):
+                self._presence.follow(lease)
 
     def begin_stop(self) -> None:
         with self._changed:
@@ -223,14 +276,13 @@ class Publisher:
             transport.preferred = (transport.preferred + self._thread.is_alive()) % len(transport.addresses)
             if self._counter_tables:
                 self._push_last()
-            deadline = self._stop_deadline
-            if self._is_in_outage:
-                deadline = min(deadline, time.monotonic() + OUTAGE_RELEASE_TIMEOUT_S)
-            self._membership.leave(deadline)
+            self._membership.leave(self._release_deadline(self._stop_deadline))
             self._release_error = None
         except (Error, OSError) as error:
             self._release_error = describe(error)
         finally:
+            # Only now, or a slow release would look like a crash.
+            self._presence.close()
             self._api.keep_alive.close()
             if self._file:
                 self._file.close(self._stop_deadline - time.monotonic())
@@ -291,6 +343,9 @@ class Publisher:
                 if self._stopping.is_set():
                     break
                 collected = collected or self._collector.collect()
+                if self._is_suspended():
+                    collected = None
+                    continue
                 self._push(lease, collected, ticket)
             except Exception as error:  # noqa: BLE001 - this thread must outlive any failure
                 if not self._stopping.is_set():
@@ -315,12 +370,15 @@ class Publisher:
             self._changed.wait_for(
                 lambda: self._tickets > ticket or self._stopping.is_set(), wake_at - time.monotonic()
             )
+            self._changed.wait_for(lambda: not self._is_suspended() or self._stopping.is_set())
             return None if self._stopping.is_set() else self._tickets
 
     def _register(self) -> Lease:
         lease = self._membership.claim()
         self._adopt_id(lease)
         if lease.epoch is None:
+            if self._is_withdrawn:
+                raise StoppedError("the node is withdrawn, and has no lease")
             self._pusher = self._session = None
             self._acquire(lease)
         return lease
@@ -338,6 +396,8 @@ class Publisher:
             if self._stream:
                 self._stream.request_read(lease.key)
             raise
+        self._held_since = None
+        self._hold_presence(lease)
         if self._stream and self._needs_read:
             self._stream.request_read(lease.key).wait(READ_WAIT_S)
 
@@ -352,6 +412,7 @@ class Publisher:
         # A `push_now` also waits for a periodic push that is ahead of its own.
         is_urgent = self._urgent_ticket > self._served
         pushed = self._pusher.push(self._describe_node(lease), snapshots, collected.stale, is_urgent=is_urgent)
+        self._hold_presence(lease)
         self._is_in_outage = False
         self._problems.end(PUSH)
         self._collector.pushed(collected, pushed)
@@ -380,8 +441,11 @@ class Publisher:
         if not is_transient:
             # The cause may be one replica's configuration.
             transport.preferred = (transport.preferred + 1) % len(transport.addresses)
+        has_lease = bool(lease and lease.epoch is not None)
+        if not has_lease:
+            self._presence.drop()
         if self._stream:
-            self._stream.push_failed(has_lease=bool(lease and lease.epoch is not None))
+            self._stream.push_failed(has_lease=has_lease)
         with self._changed:
             if isinstance(error, HeldError):
                 self._found_lease_held = True
@@ -389,11 +453,16 @@ class Publisher:
                 self._is_ready = True
             self._denied = self._denied if is_transient else ticket
             self._changed.notify_all()
+
+        now = time.monotonic()
+        self._held_since = (self._held_since or now) if isinstance(error, HeldError) else None
+        if self._held_since and now - self._held_since < RETRY_PAUSE_MAX_S:
+            return min(FIRST_RETRY_PAUSE_S, self._options.interval_s)
         pause_s = self._options.retry_pause_s if is_transient else self._options.slow_retry_pause_s
         pause_s *= JITTER.uniform(0.5, 1)
         if not is_outage(error):
             return pause_s
-        backoff, now = self._api.backoff, time.monotonic()
+        backoff = self._api.backoff
         if now < self._awaited_until:
             return max(backoff.allowed_at - now, min(backoff.retry_at - now, pause_s))
         return backoff.paced_retry_at(self._pace()) - now
