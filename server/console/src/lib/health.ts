@@ -20,6 +20,7 @@ export interface Health {
 export function health({ status, failure, findings, isRetired }: Condition): Health {
   if (status === 'removed') return { label: 'removed', tone: 'neutral' };
   if (isRetired) return { label: 'retired', tone: 'neutral' };
+  if (status === 'stopped') return { label: 'stopped', tone: 'neutral' };
   if (status === 'down') return { label: 'down', tone: 'critical' };
   // A node whose agent pushes but cannot read its database is `stale` in SQL, which understates the problem.
   if (failure && status !== 'up') return { label: 'unreachable', tone: 'critical' };
@@ -35,4 +36,7 @@ export const healthRank = (node: Condition) => ['critical', 'warning', 'good', '
 export const isHealthy = (node: Condition) => health(node).tone === 'good';
 
 /** Whether the node is expected to push. */
-export const isPresent = (node: Condition) => node.status !== 'removed' && !node.isRetired;
+export const isPresent = (node: Condition) => !['removed', 'stopped'].includes(node.status) && !node.isRetired;
+
+/** Whether a node with this status no longer runs. */
+export const hasEnded = (status?: string) => status === 'stopped' || status === 'down';

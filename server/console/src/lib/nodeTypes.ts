@@ -15,14 +15,14 @@ export interface NodeGroup extends Condition {
 }
 
 export interface Counts {
-  /** Excludes removed and retired nodes. */
+  /** Excludes removed, retired and stopped nodes. */
   nodes: number;
   healthy: number;
 }
 
 export interface NodeType extends Counts {
   name: string;
-  /** The least healthy first. Includes retired nodes. */
+  /** The least healthy first. Includes retired and stopped nodes. */
   states: (Health & { nodes: number })[];
   /** The most common first. */
   versions: (Counts & { version: string | null })[];
@@ -74,7 +74,7 @@ export const nodeTypes = (groups: NodeGroup[]): NodeType[] =>
 export const isActive = (type: NodeType) => type.states.length > 0 || type.removedInRange > 0;
 
 export const describeCounts = ({ nodes, healthy }: Counts) =>
-  nodes > 0 ? `${formatNumber(healthy)} of ${formatNumber(nodes)} healthy` : 'no nodes';
+  nodes > 0 ? `${formatNumber(healthy)} of ${formatNumber(nodes)} healthy` : 'no running nodes';
 
 export function describeFleet(types: NodeType[]): string {
   const healthy = describeCounts({

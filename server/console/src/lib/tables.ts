@@ -1,14 +1,20 @@
 // The columns and the freshness of pushed tables.
 
-import type { ResultColumn } from '../api/query';
+import type { AnyRow, ResultColumn } from '../api/query';
 import { nodeName, type NodeKey } from '../sql/nodes';
 import { formatNumber } from './format';
 import { groupBy } from './group';
 
-/** The columns of `cluster_T` that its nodes pushed. The added ones, which may include `status`, follow them. */
+/** The columns of `cluster_T` that its nodes pushed. The added ones, such as `status` or `node_status`, follow them. */
 export function ownColumns(columns: ResultColumn[]): ResultColumn[] {
   const end = columns.findIndex(({ name }) => name === 'node_id');
   return columns.filter(({ name }, index) => index < end && name !== 'node_type');
+}
+
+/** The status of the node that pushed a row of `cluster_T`. Pushed columns take precedence over both of its names. */
+export function nodeStatus(row: AnyRow, pushed: ResultColumn[]): string {
+  const added = ['status', 'node_status'].find((name) => !pushed.some((column) => column.name === name));
+  return String((added && row[added]) ?? 'unknown');
 }
 
 /** A row of `cluster_agents`. */

@@ -24,8 +24,10 @@ export interface Note {
 
 export function toNotes(warnings: Diagnostic[]): Note[] {
   const all = warnings.map((each) => ({ ...each, text: each.hint ? `${each.message}; ${each.hint}` : each.message }));
-  const distinct = [...groupBy(all, ({ text }) => text).values()].map(([first]) => first);
-  distinct.sort((a, b) => (a.text < b.text ? -1 : 1));
+  all.sort((a, b) => (a.text < b.text ? -1 : 1));
+  // Each table that omits a node's rows, or has its last ones, repeats the node's status in other words.
+  const subjects = groupBy(all, ({ code, node, text }) => (code === 'node_stale' && node ? node : text));
+  const distinct = [...subjects.values()].map(([first]) => first);
   return [...groupBy(distinct, ({ code, node, text }) => node ?? (code === 'more_nodes' ? code : text)).values()].map(
     (own) => {
       const { node, text } = own[0];

@@ -10,7 +10,7 @@ import { Panel } from '../components/Panel';
 import { abridged, blockingTree, type Doubt, type TreeRow, type Wait } from '../lib/blocking';
 import { formatSeconds, plural } from '../lib/format';
 import { KillButtons } from './KillButtons';
-import { nodeCondition, nodeName } from '../sql/nodes';
+import { nodeCondition, nodeName, rowsOf } from '../sql/nodes';
 import { sql } from '../sql/template';
 import { useLacking, type Lacking } from '../state/capabilities';
 import { useChoice } from '../state/route';
@@ -112,12 +112,12 @@ const columns = (lacking: Lacking): Column<Row>[] => [
 
 export function BlockingTree({ nodes }: { nodes: string }) {
   const time = useTime();
-  const sessions = time.table('processlist');
+  const sessions = time.table('processlist', rowsOf(nodes));
   const query = useQuery<LockWait>(sql`
 SELECT l.*, w.user AS waiting_user, w.host AS waiting_host, w.state AS waiting_state,
   b.user AS blocking_user, b.host AS blocking_host, COALESCE(NULLIF(b.state, ''), b.command) AS blocking_state,
   b.info AS blocking_info
-FROM (SELECT * FROM ${time.table('lock_waits')} WHERE ${nodeCondition(nodes)}) l
+FROM (SELECT * FROM ${time.table('lock_waits', rowsOf(nodes))} WHERE ${nodeCondition(nodes)}) l
 LEFT JOIN ${sessions} w ON w.node_type = l.node_type AND w.node_id = l.node_id AND w.id = l.waiting_id
 LEFT JOIN ${sessions} b ON b.node_type = l.node_type AND b.node_id = l.node_id AND b.id = l.blocking_id
 ORDER BY l.seconds DESC, l.waiting_id LIMIT ${WAITS_MAX}`);

@@ -193,7 +193,7 @@ function useHosts(findings: Finding[]) {
       findings.filter(({ rule }) => HOST_RULES.includes(rule)).length > 1,
       sql`
 SELECT i.node_type, i.node_id, CONCAT(NULLIF(i.hostname, ''), ' ', i.booted_at) AS host
-FROM ${useTime().table('node_info')} i
+FROM ${useTime().table('node_info', 'lastKnown')} i
 JOIN (SELECT DISTINCT node_type, node_id FROM inspection.findings WHERE rule IN (${list(HOST_RULES)})) f
   ON f.node_type = i.node_type AND f.node_id = i.node_id`,
     ),

@@ -5,7 +5,7 @@ import { Segmented } from '../components/inputs';
 import { Panel } from '../components/Panel';
 import { TimeChart } from '../components/TimeChart';
 import { formatLoad } from '../lib/format';
-import { nodeCondition } from '../sql/nodes';
+import { nodeCondition, rowsOf } from '../sql/nodes';
 import { clusterTable } from '../sql/pushed';
 import { onlyIf, sql, type Sql } from '../sql/template';
 import { SPLITS, useLoad } from '../state/load';
@@ -25,8 +25,8 @@ function useCpus(nodes: string) {
     sql`
 SELECT IF(COUNT(*) = COUNT(cpus), SUM(cpus), NULL) AS cpus FROM (
   SELECT LEAST(SUM(COALESCE(cpu_limit, cores * 1e0)), MAX(cores)) AS cpus
-  FROM ${time.table('node_info')} i
-  JOIN (SELECT DISTINCT node_type, node_id FROM ${time.table('sources')}
+  FROM ${time.table('node_info', rowsOf(nodes))} i
+  JOIN (SELECT DISTINCT node_type, node_id FROM ${time.table('sources', rowsOf(nodes))}
     WHERE ${nodeCondition(nodes)} AND kind IN ('mysql', 'postgres') AND node_type <> 'tidb_cluster') s
     ON s.node_type = i.node_type AND s.node_id = i.node_id
   GROUP BY COALESCE(hostname, i.node_id), ip
@@ -46,7 +46,7 @@ export function LoadChart({ statement, isOptional }: { statement?: Sql; isOption
   const current = useQuery<{ sessions: number | null }>(
     onlyIf(
       !isPast && !statement && !isUnsampled,
-      sql`SELECT SUM(db_time_per_second) AS sessions FROM ${clusterTable('session_samples')}
+      sql`SELECT SUM(db_time_per_second) AS sessions FROM ${clusterTable('session_samples', 'running')}
 WHERE ${nodeCondition(nodes)} AND status = 'up'`,
     ),
   );

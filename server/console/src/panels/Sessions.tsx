@@ -6,7 +6,7 @@ import { DataTable, numberColumn, textColumn, type Column } from '../components/
 import { Segmented } from '../components/inputs';
 import { Panel } from '../components/Panel';
 import { formatSeconds, plural } from '../lib/format';
-import { nodeCondition, nodeName } from '../sql/nodes';
+import { nodeCondition, nodeName, rowsOf } from '../sql/nodes';
 import { sql, type Sql } from '../sql/template';
 import { useLacking, type Lacking } from '../state/capabilities';
 import { useChoice } from '../state/route';
@@ -68,7 +68,7 @@ export function Sessions({ condition = sql`TRUE` }: { condition?: Sql }) {
   const [filter, setFilter] = useChoice('sessions', FILTERS, nodes.startsWith('unum') ? 'all' : 'active');
   const query = useQuery<Session>(sql`
 SELECT node_type, node_id, status, id, user, host, db, COALESCE(NULLIF(state, ''), command) AS state, time, info, digest
-FROM ${useTime().table('processlist')}
+FROM ${useTime().table('processlist', rowsOf(nodes))}
 WHERE ${nodeCondition(nodes)} AND id IS NOT NULL AND ${condition} AND ${filter === 'all' ? sql`TRUE` : IS_ACTIVE}
 ORDER BY ${filter === 'all' ? sql`info IS NULL,` : sql``} time DESC, id
 LIMIT ${SESSIONS_MAX}`);

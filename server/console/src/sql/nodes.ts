@@ -1,5 +1,6 @@
 // Conditions on `node_type` and `node_id`.
 
+import type { Rows } from './pushed';
 import { list, sql, type Sql } from './template';
 
 export interface NodeKey {
@@ -14,6 +15,10 @@ export const nodeName = (node: NodeKey) => `${node.node_type}/${node.node_id}`;
 
 export const selects = (selection: string, node: string) =>
   selection.split(',').some((part) => part === node || node.startsWith(`${part}/`));
+
+/** A node that is selected by name shows its last rows. A type or the fleet has only those of running nodes. */
+export const rowsOf = (selection: string): Rows =>
+  selection.split(',').every((part) => part.includes('/')) ? 'lastKnown' : 'running';
 
 /** Selects a comma-separated list of `type` or `type/id`. The empty string selects all nodes except Unum's replicas. */
 export function nodeCondition(selection: string): Sql {

@@ -2,18 +2,27 @@
 
 import { identifier, sql, type Sql } from './template';
 
+/** Whether a table omits the rows of nodes that are stopped or down, or has their last ones. */
+export type Rows = 'running' | 'lastKnown';
+
 /** Leaves a valid name unquoted, to keep the SQL readable. The prefix keeps it from being a keyword. */
 function prefixed(table: string): Sql {
   const name = `cluster_${table}`;
   return /^[a-z0-9_]+$/.test(name) ? { text: name, identity: name } : identifier(name);
 }
 
-/** `cluster_T`: the current rows of all nodes. */
-export const clusterTable = (table: string): Sql => ({ ...prefixed(table), uses: [{ table, at: 'present' }] });
+const qualified = (table: string, rows: Rows) =>
+  rows === 'lastKnown' ? sql`last_known.${identifier(table)}` : prefixed(table);
 
-/** `cluster_T` at one sample. */
-export const tableAtSample = (table: string, sample: Sql): Sql => ({
-  ...sql`${prefixed(table)} AS OF SAMPLE ${sample}`,
+/** `cluster_T` or `last_known.T` at present. */
+export const clusterTable = (table: string, rows: Rows): Sql => ({
+  ...qualified(table, rows),
+  uses: [{ table, at: 'present' }],
+});
+
+/** `cluster_T` or `last_known.T` at one sample. */
+export const tableAtSample = (table: string, rows: Rows, sample: Sql): Sql => ({
+  ...sql`${qualified(table, rows)} AS OF SAMPLE ${sample}`,
   uses: [{ table, at: Number(sample.text) }],
 });
 

@@ -3,7 +3,7 @@
 import { isDenied, isMissingData } from '../api/query';
 import { nodesWithout, type Capability, type DatabaseSource } from '../lib/capabilities';
 import { withoutCode } from '../lib/warnings';
-import { nodeCondition } from '../sql/nodes';
+import { nodeCondition, rowsOf } from '../sql/nodes';
 import { clusterTable } from '../sql/pushed';
 import { onlyIf, sql } from '../sql/template';
 import { NODES_MAX } from './nodes';
@@ -22,7 +22,7 @@ export function useLacking(capability: Capability, nodes: string, isNeeded = tru
   const sources = useQuery<DatabaseSource>(
     onlyIf(
       isNeeded,
-      sql`SELECT node_type, node_id, kind, capabilities FROM ${clusterTable('sources')}
+      sql`SELECT node_type, node_id, kind, capabilities FROM ${clusterTable('sources', rowsOf(nodes))}
 WHERE ${nodeCondition(nodes)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT ${NODES_MAX}`,
     ),
     { pollMs: 10_000 },

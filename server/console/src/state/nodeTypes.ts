@@ -29,7 +29,7 @@ export function useConditions() {
   const time = useTime();
   const failures = sql`
 SELECT node_type, node_id, MIN(CONCAT(COALESCE(source, 'source'), ': ', COALESCE(message, 'failing'))) AS failure
-FROM ${time.table('sources')} WHERE state = 'failing' GROUP BY node_type, node_id`;
+FROM ${time.table('sources', 'lastKnown')} WHERE state = 'failing' GROUP BY node_type, node_id`;
   const findings = findingsByNode(time);
   const sourcesProbe = useQuery(sql`${failures} LIMIT 0`, { once: true });
   const findingsProbe = useQuery(sql`${findings} LIMIT 0`, { once: true });
@@ -113,8 +113,8 @@ SELECT c.node_type, c.node_id, c.status, is_retired, failure, severity, names, $
     ${percent} DESC, c.node_id) AS place,
   COUNT(*) OVER (PARTITION BY c.node_type) AS size
 FROM ${conditions.table} c
-LEFT JOIN ${time.table('node_info')} i ON i.node_type = c.node_type AND i.node_id = c.node_id
-WHERE c.status <> 'removed' AND is_retired = 0
+LEFT JOIN ${time.table('node_info', 'lastKnown')} i ON i.node_type = c.node_type AND i.node_id = c.node_id
+WHERE c.status NOT IN ('removed', 'stopped') AND is_retired = 0
 ) ranked WHERE size <= ${WHOLE_TYPE_MAX} OR place <= ${NOTABLE_IN_LARGE_TYPE}
 ORDER BY place, node_type LIMIT ${NOTABLE_MAX}`);
   const byType = useMemo(() => {

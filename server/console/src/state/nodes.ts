@@ -3,7 +3,7 @@
 import { useMemo } from 'preact/hooks';
 import { INCIDENT_RULE, ruleTitle } from '../lib/findings';
 import { groupBy } from '../lib/group';
-import type { Condition } from '../lib/health';
+import { hasEnded, type Condition } from '../lib/health';
 import { nodeName, type NodeKey } from '../sql/nodes';
 import { sql } from '../sql/template';
 import { useTime, type TimeWindow } from './time';
@@ -87,11 +87,11 @@ export function useNodes() {
   const query = useQuery<NodeRow>(sql`
 SELECT n.node_type, n.id AS node_id, n.status, n.status_since, n.ip, n.version, n.labels, i.cpu, i.memory, i.disk
 FROM ${time.nodes} n
-LEFT JOIN ${time.table('node_info')} i ON i.node_type = n.node_type AND i.node_id = n.id
+LEFT JOIN ${time.table('node_info', 'lastKnown')} i ON i.node_type = n.node_type AND i.node_id = n.id
 ORDER BY n.status = 'removed', n.status = 'up', n.node_type, n.id
 LIMIT ${NODES_MAX}`);
   const sources = useQuery<SourceRow>(sql`
-SELECT node_type, node_id, source, message, last_success FROM ${time.table('sources')}
+SELECT node_type, node_id, source, message, last_success FROM ${time.table('sources', 'lastKnown')}
 WHERE state = 'failing'
 LIMIT ${NODES_MAX}`);
   const findings = useQuery<FindingsRow>(sql`${findingsByNode(time)}
@@ -109,7 +109,7 @@ LIMIT ${NODES_MAX}`);
       const own = findingsOf.get(nodeName(row));
       const words = [nodeName(row), row.status, row.ip, row.version, own?.severity, own?.titles, ...labels];
       const findingsSince = row.status === 'up' ? own?.since : undefined;
-      const since = failures && row.status !== 'down' ? failures[0].last_success : (findingsSince ?? row.status_since);
+      const since = failures && !hasEnded(row.status) ? failures[0].last_success : (findingsSince ?? row.status_since);
       const isRetired = row.status !== 'up' && RETIRED_LABEL in parseLabels(row.labels);
       const searchText = words.join(' ').toLowerCase();
       return { ...row, failure, findings: own, since, isRetired, labelList: labels, searchText };

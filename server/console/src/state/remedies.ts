@@ -3,7 +3,7 @@
 import { isDenied, isMissingData } from '../api/query';
 import { remedies } from '../lib/fallback';
 import { withoutCode } from '../lib/warnings';
-import { nodeCondition, nodeName, type NodeKey } from '../sql/nodes';
+import { nodeCondition, nodeName, rowsOf, type NodeKey } from '../sql/nodes';
 import { onlyIf, sql } from '../sql/template';
 import { NODES_MAX } from './nodes';
 import { useWarnings } from './notes';
@@ -42,7 +42,7 @@ export function useRemedies(nodes: string): Remedy[] {
   const { table } = useTime();
   const isOneNode = nodes.includes('/');
   const { answer } = useQuery<SourceRow>(
-    sql`SELECT * FROM ${table('sources')}
+    sql`SELECT * FROM ${table('sources', rowsOf(nodes))}
 WHERE ${nodeCondition(nodes)} AND ${isOneNode ? sql`TRUE` : sql`state = 'partial'`} LIMIT ${NODES_MAX}`,
     OPTIONS,
   );
@@ -51,7 +51,7 @@ WHERE ${nodeCondition(nodes)} AND ${isOneNode ? sql`TRUE` : sql`state = 'partial
     onlyIf(
       sources.length > 0,
       sql`SELECT node_type, node_id, source, table_name, CONCAT_WS('; ', cause, remedy) AS text, is_optional
-FROM ${table('source_problems')}
+FROM ${table('source_problems', rowsOf(nodes))}
 WHERE ${nodeCondition(nodes)} AND table_name IS NOT NULL AND ${isOneNode ? sql`TRUE` : sql`NOT is_optional`} LIMIT ${PROBLEMS_MAX}`,
     ),
     OPTIONS,

@@ -62,13 +62,13 @@ WHERE table_name IS NOT NULL GROUP BY table_name ORDER BY table_name LIMIT ${TAB
 
 export type Tables = ReturnType<typeof useTables>;
 
-/** `past` replaces the current state, and has no problems. Nodes that are not up come first, so they are cut last. */
+/** `past` replaces the current state, and has no problems. Stale and down nodes come first, so they are cut last. */
 function useParts(condition: Sql, past?: Sql) {
   const current = sql`
 SELECT table_name, kind, node_type, node_id, status, row_count, received_at
 FROM information_schema.node_tables WHERE ${condition}`;
   const stored = useQuery<NodeTable>(sql`${past ?? current}
-ORDER BY status = 'up', node_type, node_id LIMIT ${NODE_TABLES_MAX}`);
+ORDER BY status = 'stopped', status = 'up', node_type, node_id LIMIT ${NODE_TABLES_MAX}`);
   const problems = useQuery<Problem>(
     onlyIf(
       past === undefined,

@@ -3,7 +3,7 @@
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import { formatTime, toSqlTime } from '../lib/format';
-import { clusterTable, tableAtSample } from '../sql/pushed';
+import { clusterTable, tableAtSample, type Rows } from '../sql/pushed';
 import { integer, sql, type Obstacle, type Sql } from '../sql/template';
 import type { TimeSelection } from './selection';
 import { useQuery, type QueryState } from './useQuery';
@@ -29,9 +29,9 @@ export interface TimeWindow extends TimeSelection {
   /** The ends of the range, as SQL expressions. */
   from: Sql;
   to: Sql;
-  /** `cluster_T` at the selected time. */
-  table: (name: string) => Sql;
-  /** The table `nodes` at the selected time. */
+  /** `cluster_T` or `last_known.T` at the selected time. */
+  table: (name: string, rows: Rows) => Sql;
+  /** The nodes at the selected time, including removed ones. */
   nodes: Sql;
   /** The ID of the sample that `table` reads in the past. */
   sample: Sql;
@@ -73,8 +73,9 @@ WHERE NOT is_lost AND sampled_at BETWEEN ${from} AND ${to}`);
     samples,
     from,
     to,
-    table: (name) => (isPast ? tableAtSample(name, last) : { ...clusterTable(name), readsCurrent: true }),
-    nodes: isPast ? sql`nodes AS OF SAMPLE ${last}` : { ...sql`nodes`, readsCurrent: true },
+    table: (name, rows) =>
+      isPast ? tableAtSample(name, rows, last) : { ...clusterTable(name, rows), readsCurrent: true },
+    nodes: isPast ? sql`last_known.nodes AS OF SAMPLE ${last}` : { ...sql`last_known.nodes`, readsCurrent: true },
     sample: last,
     firstSample: hasInterval ? sample(samples.firstId) : blocked,
     lastSample: hasInterval ? sample(samples.lastId) : blocked,

@@ -33,7 +33,7 @@ WHERE ${condition} AND time BETWEEN ${time.from} AND ${time.to} AND ${filter}`;
   const sampled = useQuery<Row>(sql`${added(range.first, range.last)}\n${limit}`);
   // Only the samples after the range and the current rows are polled.
   const tail = range.last.text === time.lastSample.text ? sql`` : sql`UNION ${added(range.last, time.lastSample)}`;
-  const current = sql`${select(time.table(log.table))}\n${transient(tail)}\n${limit}`;
+  const current = sql`${select(time.table(log.table, 'lastKnown'))}\n${transient(tail)}\n${limit}`;
   const latest = useQuery<Row>(time.isPast ? suspended(current) : current);
 
   const main = time.isPast || !isSettled(sampled) ? sampled : latest;

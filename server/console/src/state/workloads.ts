@@ -14,7 +14,7 @@ const POLL_MS = 15_000;
 function useByNode<Row>(columns: Sql, table: string, condition: Sql) {
   const query = useQuery<NodeKey & Row>(
     sql`
-SELECT node_type, node_id, ${columns} FROM ${useTime().table(table)}
+SELECT node_type, node_id, ${columns} FROM ${useTime().table(table, 'running')}
 WHERE status = 'up' AND ${condition} GROUP BY node_type, node_id LIMIT ${NODES_MAX}`,
     { pollMs: POLL_MS },
   );

@@ -587,3 +587,51 @@ test('a pasted value does not lose its line breaks', async () => {
   assert.equal(await page.getByLabel('New value').inputValue(), '');
   await sees(page.getByRole('alert'), 'several lines');
 });
+
+test('a stopped program is no alarm, and only its own page has its last rows', async () => {
+  for (const [id, depth] of Object.entries({ running: 10, leaving: 60 })) {
+    const worker = await register(tab, `worker/${id}`);
+    await worker.push({ backlog: [{ status: 'busy', depth }] });
+    if (id === 'leaving') await worker.stop();
+  }
+  await tab.go('nodes?type=worker');
+  await sees(tab.rows('Node types', 'worker'), /^worker11 up1 stopped/);
+  await sees(tab.rows('All nodes').last().locator('.badge.neutral'), 'stopped');
+  await button(tab.panel('All nodes'), 'Unhealthy').click();
+  await sees(tab.panel('All nodes'), 'No node matches');
+
+  await tab.go('tables/backlog');
+  await sees(tab.panel('Rows'), 'backlog · 1 row', 'worker/running');
+  await sees(tab.rows('Nodes', 'worker/leaving'), 'stopped');
+  assert.equal(await tab.panel('Rows').locator('.notice').count(), 0);
+
+  await link('worker/leaving').click();
+  await sees(tab.panel('Summary').locator('.notice.neutral'), 'stopped cleanly');
+  await sees(tab.panel('Rows').locator('.notice'), 'stopped', 'last received');
+  await sees(tab.rows('Rows'), /^busy60/);
+  await tab.checkAccessibility();
+});
+
+test('a dead database shows its last rows, which the fleet omits', async () => {
+  const labels = { 'unum.pushes_all_tables': 'true' };
+  const database = await register(tab, 'mysql/dead', { labels, ttl_ms: 500 });
+  await database.push({ processlist: [{ id: 7, user: 'web', info: 'SELECT last_words' }], config: [greeting] });
+  const isDown = "SELECT 1 FROM nodes WHERE id = 'dead' AND status = 'down'";
+  await until('the database is down', async () => (await tab.query(isDown)).length > 0);
+
+  await tab.go('tables/processlist');
+  await sees(tab.panel('Rows'), 'not current');
+  assert.equal(await tab.rows('Rows', 'last_words').count(), 0);
+
+  await tab.go('nodes/mysql/dead?tab=settings');
+  await sees(tab.panel('Summary'), 'This node is down');
+  await sees(tab.rows('Settings', 'greeting'), 'hello');
+  await link('Sessions').click();
+  await sees(tab.rows('Sessions', 'last_words'), 'Out of date: the node is down');
+
+  // The panel's query needs no session state.
+  await button(tab.panel('Sessions'), 'Show SQL').click();
+  await page.getByText('Open in editor').click();
+  await tab.editor.press('Control+Enter');
+  await sees(tab.rows('Result'), 'last_words');
+});

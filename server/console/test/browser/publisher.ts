@@ -25,7 +25,13 @@ function snapshot([name, table]: [string, Tables[string]]) {
   return { schema: { name, columns }, rows: rows.map((row) => Object.values(row)), collected_at_us: Date.now() * 1000 };
 }
 
-export async function register(tab: Tab, name: string, description: { version?: string; labels?: object } = {}) {
+interface Description {
+  version?: string;
+  labels?: object;
+  ttl_ms?: number;
+}
+
+export async function register(tab: Tab, name: string, description: Description = {}) {
   const [node_type, id] = name.split('/');
   const node = { node_type, id };
   const { epoch } = (await tab.post('ingest/register', { node, instance: { id } })) as { epoch: number };
@@ -38,6 +44,7 @@ export async function register(tab: Tab, name: string, description: { version?: 
         sequence: ++sequence,
         tables: Object.entries(tables).map(snapshot),
       }),
+    stop: () => tab.post('ingest/release', { node, epoch, stopped: true }),
     remove: () => tab.post('ingest/release', { node, epoch, remove: true }),
   };
 }

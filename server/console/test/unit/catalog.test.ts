@@ -14,13 +14,19 @@ const isListed = listing([
 ]);
 
 test('a query uses the tables of its parts, and none that its values name', () => {
-  const past = sql`(SELECT 1 FROM ${tableAtSample('b', sql`7`)})`;
-  assert.deepEqual(sql`${clusterTable('a')} ${past} ${historyOf('c')} ${'cluster_d'}`.uses, [
+  const past = sql`(SELECT 1 FROM ${tableAtSample('b', 'lastKnown', sql`7`)})`;
+  assert.deepEqual(sql`${clusterTable('a', 'running')} ${past} ${historyOf('c')} ${'cluster_d'}`.uses, [
     { table: 'a', at: 'present' },
     { table: 'b', at: 7 },
     { table: 'c', at: 'history' },
   ]);
-  assert.deepEqual([clusterTable('a_1').text, clusterTable('a` b').text], ['cluster_a_1', '`cluster_a`` b`']);
+});
+
+test("a table's name says whether it has the nodes that no longer run", () => {
+  assert.equal(clusterTable('a_1', 'running').text, 'cluster_a_1');
+  assert.equal(clusterTable('a` b', 'running').text, '`cluster_a`` b`');
+  assert.equal(clusterTable('a` b', 'lastKnown').text, 'last_known.`a`` b`');
+  assert.equal(tableAtSample('a', 'lastKnown', sql`7`).text, 'last_known.`a` AS OF SAMPLE 7');
 });
 
 test('the present and history list their tables separately', () => {

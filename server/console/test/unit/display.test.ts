@@ -91,6 +91,12 @@ test("a node's page keeps its own warnings and general ones, each once", () => {
   );
 });
 
+test("a node's status is noted once, however many tables omit its rows", () => {
+  const down = (rest: string, hint?: string) => ({ code: 'node_stale', node: 'a/b', message: `down; ${rest}`, hint });
+  const warnings = [down('out of date'), down('omitted', 'see jobs'), down('omitted', 'see queues')];
+  assert.deepEqual(toNotes(warnings), [{ node: 'a/b', text: 'down; omitted; see jobs' }]);
+});
+
 test('the UTC switch applies to inputs and to the times in messages', () => {
   const message = 'a gap from 2020-01-01 03:12:00.394905 UTC';
   assert.equal(localizeTimes(message), 'a gap from 2019-12-31 23:42:00');

@@ -54,7 +54,15 @@ test('removed and retired nodes do not count against health', () => {
     types[0].states.map(({ label }) => label),
     ['up', 'retired'],
   );
-  assert.equal(describeFleet([]), 'no nodes');
+  assert.equal(describeFleet([]), 'no running nodes');
+});
+
+test('a stopped node is listed last, and counts neither as healthy nor as unhealthy', () => {
+  const lastState = { version: '0', failure: 'refused', findings: { severity: 'critical' } } as const;
+  const types = nodeTypes([group('web', 2, 'stopped', lastState), group('web', 5, 'up')]);
+  assert.equal(describeFleet(types), '5 of 5 healthy');
+  assert.deepEqual(types[0]?.versions, [{ version: '1', nodes: 5, healthy: 5 }]);
+  assert.deepEqual(types[0].states.at(-1), { label: 'stopped', tone: 'neutral', nodes: 2 });
 });
 
 test('each version of a deploy has its own health', () => {

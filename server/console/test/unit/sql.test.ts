@@ -3,9 +3,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isReadOnly, mayContainSecret, sessionEffect } from '../../src/sql/classify';
-import { nodeCondition } from '../../src/sql/nodes';
+import { nodeCondition, rowsOf } from '../../src/sql/nodes';
 import { identifier, integer, quote, sql } from '../../src/sql/template';
 import { awkwardStrings, seeded } from '../random';
+
+test('only nodes that are selected by name show their last rows', () => {
+  for (const selection of ['web/a', 'web/a,db/b']) assert.equal(rowsOf(selection), 'lastKnown', selection);
+  for (const selection of ['', 'web', 'web,db/b']) assert.equal(rowsOf(selection), 'running', selection);
+});
 
 test('values become literals', () => {
   assert.equal(sql`SELECT ${"a'b\\"}, 1-${-2}, ${identifier('x`y')}`.text, "SELECT 'a''b\\\\', 1-(-2), `x``y`");

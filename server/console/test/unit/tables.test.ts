@@ -7,6 +7,7 @@ import {
   byBucket,
   describeOptions,
   isOutdated,
+  nodeStatus,
   ownColumns,
   stateOf,
   summaryState,
@@ -21,8 +22,15 @@ const columns = (names: string) => names.split(' ').map((name) => ({ name, type:
 test('a status column is pushed only if it precedes the added columns', () => {
   const own = (names: string) => ownColumns(columns(names)).map(({ name }) => name);
   assert.deepEqual(own('key node_type node_id status collected_at received_at revision'), ['key']);
-  assert.deepEqual(own('key status node_type node_id collected_at received_at revision'), ['key', 'status']);
+  assert.deepEqual(own('key status node_type node_id collected_at revision node_status'), ['key', 'status']);
   assert.deepEqual(own('cpu node_type id node_id status collected_at received_at revision'), ['cpu', 'id']);
+});
+
+test("a pushed column is never taken for the node's status", () => {
+  const row = { status: 'first', node_status: 'second' };
+  assert.equal(nodeStatus(row, columns('node_status')), 'first');
+  assert.equal(nodeStatus(row, columns('status')), 'second');
+  assert.equal(nodeStatus(row, columns('status node_status')), 'unknown');
 });
 
 test('a table with a problem is never up, even if it was never stored', () => {

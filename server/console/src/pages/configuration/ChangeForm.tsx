@@ -58,7 +58,7 @@ function hasLabel(type: string, label: string) {
 function Suggestions({ id, nodes }: { id: string; nodes: string }) {
   const { answer } = useQuery<{ key: string }>(
     sql`
-SELECT \`key\` FROM ${clusterTable('config')} WHERE ${nodeCondition(nodes)}
+SELECT \`key\` FROM ${clusterTable('config', 'lastKnown')} WHERE ${nodeCondition(nodes)}
 UNION SELECT \`key\` FROM information_schema.service_config WHERE node_type = ${nodes}
 ORDER BY 1 LIMIT ${SUGGESTIONS_MAX}`,
     { once: true },

@@ -62,7 +62,7 @@ export function Differences() {
   const time = useTime();
   const [filter, setFilter] = useParam('filter');
   const [kind, setKind] = useChoice('differences', KINDS, 'tuning');
-  const config = time.table('config');
+  const config = time.table('config', 'lastKnown');
   const differing = time.isPast
     ? sql`SELECT node_type, \`key\`, CAST(NULL AS CHAR) AS desired FROM ${config}
   GROUP BY node_type, \`key\` HAVING COUNT(DISTINCT value) + MAX(value IS NULL) > 1`

@@ -89,7 +89,7 @@ FROM ${historyTable('replication')} WHERE ${inRange} GROUP BY (sample_id - 1) DI
   const errors = useQuery<Bucket & { errors: Numeric }>(sql`
 SELECT MAX(sampled_at) AS time, SUM(error_count / NULLIF(interval_s, 0)) AS errors
 FROM node_totals(${historyOf('database_errors')}, ${first}, ${last}, ${step}) WHERE ${nodeCondition(nodes)} GROUP BY sample_id`);
-  const config = useTime().table('config');
+  const config = useTime().table('config', 'lastKnown');
   const limits = useQuery<{ setting: string; value: string | null }>(
     LIMIT_KEYS.map(
       (key) => sql`SELECT ${key} AS setting, value FROM ${config}

@@ -45,7 +45,12 @@ function FactList({ row, node, hasHostTab }: { row: Facts; node?: FleetNode; has
       {row.status === 'removed' && (
         <Notice tone="neutral">This node was removed, and its rows with it. History keeps the earlier ones.</Notice>
       )}
-      {!['up', 'removed'].includes(row.status) && (
+      {row.status === 'stopped' && (
+        <Notice tone="neutral">
+          This node has stopped cleanly. The panels below show the last data that it pushed.
+        </Notice>
+      )}
+      {['stale', 'down'].includes(row.status) && (
         <Notice tone="warning">
           This node is {row.status}. The panels below show the last data that it pushed.
           {hasHostTab && ' The Host tab may name the cause.'}
@@ -101,7 +106,7 @@ export function NodeFacts({ type, id, node, isDatabase, hasHostTab, children }: 
 SELECT n.status, n.status_since, n.received_at, n.ip, n.version, n.labels,
   i.hostname, i.os, i.cores, i.memory_total, i.started_at
 FROM ${time.nodes} n
-LEFT JOIN ${time.table('node_info')} i ON i.node_type = n.node_type AND i.node_id = n.id
+LEFT JOIN ${time.table('node_info', 'lastKnown')} i ON i.node_type = n.node_type AND i.node_id = n.id
 WHERE n.node_type = ${type} AND n.id = ${id}`);
   return (
     <Panel

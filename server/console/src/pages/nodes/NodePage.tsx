@@ -41,7 +41,7 @@ export function NodePage({ type, id, tab, fleet }: { type: string; id: string; t
       .sort(),
   ].join(',');
   const source = useQuery<Source & { engine: string }>(sql`
-SELECT *, IF(version LIKE '%TiDB%', 'tidb', kind) AS engine FROM ${useTime().table('sources')}
+SELECT *, IF(version LIKE '%TiDB%', 'tidb', kind) AS engine FROM ${useTime().table('sources', 'lastKnown')}
 WHERE ${nodeCondition(node)} AND kind IN ('mysql', 'postgres', 'redis') LIMIT 1`);
   const tables = useTablesOfNode(node);
   if (!isSettled(source) || !isSettled(fleet.query) || !isSettled(tables.query)) return <Loading />;

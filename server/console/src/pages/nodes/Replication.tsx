@@ -41,7 +41,7 @@ export function Replication() {
   const { nodes, remedies } = useScope();
   const query = useQuery<Link>(sql`
 SELECT role, channel, peer, state, error, status, is_running, lag_s, lag_bytes
-FROM ${useTime().table('replication')} WHERE ${nodeCondition(nodes)} ORDER BY role, channel, peer`);
+FROM ${useTime().table('replication', 'lastKnown')} WHERE ${nodeCondition(nodes)} ORDER BY role, channel, peer`);
   const isEmpty = query.error ? isMissingData(query.error) : !query.answer?.rows.length;
   if (isEmpty && !remedies.some(({ table }) => table === 'replication')) return null;
   return (

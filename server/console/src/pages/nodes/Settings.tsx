@@ -30,7 +30,7 @@ export function Settings({ node }: { node: string }) {
   const lacking = useLacking('config', node);
   const canChange = useRestriction('CONFIG') === undefined && lacking.nodes.size === 0;
   const query = useQuery<Setting>(sql`
-SELECT \`key\`, value, default_value, description FROM ${useTime().table('config')}
+SELECT \`key\`, value, default_value, description FROM ${useTime().table('config', 'lastKnown')}
 WHERE ${nodeCondition(node)} ORDER BY \`key\`
 LIMIT ${SETTINGS_MAX}`);
   const columns: Column<Setting>[] = [

@@ -41,7 +41,9 @@ const COLUMNS: Column<Cost>[] = [
 const EMPTY = 'The agent has reported no costs at the selected time.';
 
 export function SourceCosts({ node }: { node: string }) {
-  const query = useQuery<Cost>(sql`SELECT * FROM ${useTime().table('source_costs')} WHERE ${nodeCondition(node)}`);
+  const query = useQuery<Cost>(
+    sql`SELECT * FROM ${useTime().table('source_costs', 'lastKnown')} WHERE ${nodeCondition(node)}`,
+  );
   const costs = (query.answer?.rows ?? []).toSorted((a, b) => (share(b) ?? 0) - (share(a) ?? 0));
   const total = costs.reduce((sum, row) => sum + (share(row) ?? 0), 0);
   return (

@@ -98,7 +98,7 @@ const EMPTY = 'This node has no sources.';
 
 export function Sources({ node }: { node: string }) {
   const query = useQuery<Source>(sql`
-SELECT * FROM ${useTime().table('sources')}
+SELECT * FROM ${useTime().table('sources', 'lastKnown')}
 WHERE ${nodeCondition(node)} ORDER BY source`);
   return (
     <Panel title="Sources" query={query} empty={EMPTY} missing={EMPTY}>

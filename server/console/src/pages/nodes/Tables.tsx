@@ -54,7 +54,7 @@ export function Tables({ engine }: { engine?: string }) {
           subtitle="Estimated by the database"
           table="table_sizes"
           select={sql`SELECT ${NAME}, row_count, data_bytes, index_bytes, total_bytes
-FROM ${table('table_sizes')} WHERE ${nodes} ORDER BY total_bytes DESC`}
+FROM ${table('table_sizes', 'lastKnown')} WHERE ${nodes} ORDER BY total_bytes DESC`}
           columns={[
             number('Rows', 'row_count'),
             number('Data', 'data_bytes', formatBytes),
@@ -85,7 +85,7 @@ ORDER BY COALESCE(rows_read, 0) + COALESCE(rows_inserted + rows_updated + rows_d
         subtitle="Not read since the statistics were reset. Check every replica before you drop one."
         table="index_usage"
         select={sql`SELECT ${NAME}, index_name, MAX(total_bytes) AS bytes
-FROM ${table('index_usage')} WHERE ${nodes} AND is_unique IS NOT TRUE AND is_primary IS NOT TRUE
+FROM ${table('index_usage', 'lastKnown')} WHERE ${nodes} AND is_unique IS NOT TRUE AND is_primary IS NOT TRUE
 GROUP BY schema_name, table_name, index_name HAVING SUM(rows_read) = 0 AND COALESCE(SUM(scans), 0) = 0
 ORDER BY bytes DESC, name, index_name`}
         columns={[text('Index', 'index_name'), number('Size', 'bytes', formatBytes)]}
@@ -96,7 +96,7 @@ ORDER BY bytes DESC, name, index_name`}
           title="Vacuum"
           subtitle="Most dead rows first"
           select={sql`SELECT ${NAME}, dead_rows, xid_age, last_vacuum, last_analyze
-FROM ${table('table_activity')} WHERE ${nodes} ORDER BY dead_rows DESC`}
+FROM ${table('table_activity', 'lastKnown')} WHERE ${nodes} ORDER BY dead_rows DESC`}
           columns={[
             number('Dead rows', 'dead_rows'),
             number('Transaction ID age', 'xid_age'),
@@ -111,7 +111,7 @@ FROM ${table('table_activity')} WHERE ${nodes} ORDER BY dead_rows DESC`}
           title="Running maintenance"
           table="maintenance_progress"
           select={sql`SELECT object AS name, operation, phase, done_ratio, seconds
-FROM ${table('maintenance_progress')} WHERE ${nodes} ORDER BY seconds DESC`}
+FROM ${table('maintenance_progress', 'lastKnown')} WHERE ${nodes} ORDER BY seconds DESC`}
           columns={[
             text('Operation', 'operation'),
             text('Phase', 'phase'),

@@ -59,11 +59,11 @@ export function Topology({ fleet, node }: { fleet: Fleet; node?: string }) {
   const links = useQuery<Link>(sql`
 SELECT t.node_type, t.node_id, server_id, group_id, server_role, port, direction, peer_id, peer_host, peer_port,
   is_connected, i.ip, i.hostname
-FROM ${time.table('replication_topology')} t
-LEFT JOIN ${time.table('node_info')} i ON i.node_type = t.node_type AND i.node_id = t.node_id
+FROM ${time.table('replication_topology', 'lastKnown')} t
+LEFT JOIN ${time.table('node_info', 'lastKnown')} i ON i.node_type = t.node_type AND i.node_id = t.node_id
 ORDER BY t.node_type, t.node_id LIMIT ${NODES_MAX}`);
   const lags = useQuery<NodeKey & { lag_s: number | null }>(sql`
-SELECT node_type, node_id, MAX(lag_s) AS lag_s FROM ${time.table('replication')}
+SELECT node_type, node_id, MAX(lag_s) AS lag_s FROM ${time.table('replication', 'running')}
 WHERE role = 'replica' AND status = 'up' GROUP BY node_type, node_id`);
   const trees = useMemo(() => replicationGroups(links.answer?.rows ?? []), [links.answer]);
   const groups = [...clusters(fleet.nodes), ...trees].filter(

@@ -9,7 +9,7 @@ import { useQuery } from '../../state/useQuery';
 /** Whether it is known that no agent monitors a database. */
 export function useHasNoDatabase(): boolean {
   const { answer, error } = useQuery(
-    sql`SELECT 1 FROM ${clusterTable('sources')} WHERE kind IN ('mysql', 'postgres', 'redis', 'tidb') LIMIT 1`,
+    sql`SELECT 1 FROM ${clusterTable('sources', 'lastKnown')} WHERE kind IN ('mysql', 'postgres', 'redis', 'tidb') LIMIT 1`,
   );
   return error ? isMissingData(error) : answer?.rows.length === 0;
 }

@@ -59,6 +59,7 @@ function completion(columns: SchemaColumn[]) {
       context.state.doc
         .toString()
         .toLowerCase()
+        .replaceAll('`', '')
         .split(/[^\w.]+/),
     );
     const labels = new Set(

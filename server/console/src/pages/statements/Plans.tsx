@@ -5,7 +5,7 @@ import { Badge } from '../../components/Badge';
 import { NodeLink } from '../../components/cells';
 import { Panel } from '../../components/Panel';
 import { formatTime } from '../../lib/format';
-import { nodeCondition, nodeName, type NodeKey } from '../../sql/nodes';
+import { nodeCondition, nodeName, rowsOf, type NodeKey } from '../../sql/nodes';
 import { clusterTable, historyOf } from '../../sql/pushed';
 import { onlyIf, sql, type Sql } from '../../sql/template';
 import { useLacking } from '../../state/capabilities';
@@ -39,7 +39,7 @@ function useCommands(statement: Sql, isNeeded: boolean) {
   const runners = useQuery<NodeKey>(
     onlyIf(
       lacking.nodes.size > 0,
-      sql`SELECT DISTINCT node_type, node_id FROM ${clusterTable('statements_summary')}
+      sql`SELECT DISTINCT node_type, node_id FROM ${clusterTable('statements_summary', rowsOf(nodes))}
 WHERE ${nodeCondition(nodes)} AND ${statement} ORDER BY 1, 2 LIMIT ${RUNNERS_MAX}`,
     ),
     { pollMs: 30_000 },
@@ -49,9 +49,10 @@ WHERE ${nodeCondition(nodes)} AND ${statement} ORDER BY 1, 2 LIMIT ${RUNNERS_MAX
 }
 
 export function Plans({ statement }: { statement: Sql }) {
+  const { nodes } = useScope();
   const { first, last } = useSampleRange();
   const columns = sql`plan, CONCAT(node_type, '/', node_id) AS node, first_seen`;
-  const condition = sql`${nodeCondition(useScope().nodes)} AND plan IS NOT NULL AND ${statement}`;
+  const condition = sql`${nodeCondition(nodes)} AND plan IS NOT NULL AND ${statement}`;
   const query = useQuery<Plan>(
     sql`
 SELECT plan, MIN(node) AS node, COUNT(DISTINCT node) AS nodes, MIN(first_seen) AS first_seen, SUM(uses) AS uses,
@@ -60,7 +61,7 @@ FROM (
   SELECT ${columns}, 0 AS uses, IF(is_current AND change_type = 'added', sampled_at, NULL) AS adopted_at
   FROM changes(${historyOf('statement_plans')}, ${first}, ${last}) WHERE ${condition}
   UNION ALL
-  SELECT ${columns}, IF(is_current, 1, 0), NULL FROM ${useTime().table('statement_plans')} WHERE ${condition}
+  SELECT ${columns}, IF(is_current, 1, 0), NULL FROM ${useTime().table('statement_plans', rowsOf(nodes))} WHERE ${condition}
 ) p GROUP BY plan ORDER BY uses DESC, first_seen DESC LIMIT ${PLANS_MAX}`,
     { pollMs: 30_000 },
   );

@@ -33,7 +33,7 @@ function useText(digest: string): QueryState<{ statement: string }> {
   const completed = useLookup(null, sql`totals(${historyOf('statements_summary')}, ${first}, ${last})`);
   const sampled = useLookup(completed, sql`totals(${historyOf('session_activity')}, ${first}, ${last})`);
   const failed = useLookup(sampled, sql`totals(${historyOf('database_errors')}, ${first}, ${last})`);
-  return useLookup(failed, useTime().table('processlist'), sql`COALESCE(info, digest)`);
+  return useLookup(failed, useTime().table('processlist', 'lastKnown'), sql`COALESCE(info, digest)`);
 }
 
 /** The digests under which a table has the same statement. */

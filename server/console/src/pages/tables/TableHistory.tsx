@@ -17,6 +17,7 @@ import {
   seriesValues,
   type Measure,
 } from '../../sql/measure';
+import { rowsOf } from '../../sql/nodes';
 import { onlyIf } from '../../sql/template';
 import { useChoice, useParam } from '../../state/route';
 import { useSampleRange, type SampleRange } from '../../state/sampleRange';
@@ -103,7 +104,7 @@ export function TableHistory({ table, node, columns, roles }: Props) {
   const measure: Measure = { ...choice, table, columns, nodes: node ?? type, aggregate, range };
 
   const { query, extras, names, total } = useSeries(measure);
-  const rows = useTime().table(table);
+  const rows = useTime().table(table, rowsOf(measure.nodes));
   const duplicates = useQuery(onlyIf(choice.isRate, duplicateKey(measure, rows)), { pollMs: KEY_POLL_MS });
   const types = useTypesOfTable(table, !node);
   const { labels } = choice;

@@ -9,8 +9,9 @@ import { gridColumn } from '../../components/grid';
 import { FilterInput } from '../../components/inputs';
 import { Panel } from '../../components/Panel';
 import { formatNumber, formatTime, plural } from '../../lib/format';
-import { isOutdated, ownColumns, stateOf, type NodeTable } from '../../lib/tables';
-import { nodeCondition, nodeName } from '../../sql/nodes';
+import { hasEnded } from '../../lib/health';
+import { isOutdated, nodeStatus, ownColumns, stateOf, type NodeTable } from '../../lib/tables';
+import { nodeCondition, nodeName, rowsOf } from '../../sql/nodes';
 import { containsText, orderBy } from '../../sql/tables';
 import { onlyIf, sql, type Sql } from '../../sql/template';
 import { useParam } from '../../state/route';
@@ -41,8 +42,7 @@ const RECEIVED: Column<AnyRow> = {
 
 function originColumns(table: string, columns: ResultColumn[], nodes: NodeTable[]): Column<AnyRow>[] {
   const states = new Map(nodes.map((own) => [nodeName(own), stateOf(own)]));
-  const hasOwnStatus = columns.some(({ name }) => name === 'status');
-  const state = (row: AnyRow) => states.get(nodeOf(row)) ?? String((hasOwnStatus ? null : row.status) ?? 'unknown');
+  const state = (row: AnyRow) => states.get(nodeOf(row)) ?? nodeStatus(row, columns);
   return [
     { label: 'Node', sortBy: nodeOf, cell: (row) => <a href={nodeTableHref(nodeOf(row), table)}>{nodeOf(row)}</a> },
     { label: 'Freshness', cell: (row) => <Badge>{state(row)}</Badge> },
@@ -60,7 +60,8 @@ function Outdated({ row }: { row: NodeTable }) {
 }
 
 function noteOf({ rows, query }: NodeTables, isOneNode: boolean) {
-  const outdated = rows.filter(isOutdated);
+  // The table of all nodes is complete without those that have stopped cleanly.
+  const outdated = rows.filter(isOutdated).filter((row) => isOneNode || row.status !== 'stopped');
   if (!outdated[0]) return undefined;
   if (isOneNode) return <Outdated row={outdated[0]} />;
   return (
@@ -69,6 +70,12 @@ function noteOf({ rows, query }: NodeTables, isOneNode: boolean) {
       {plural(outdated.length, 'node')} are out of date or missing. See the nodes below.
     </>
   );
+}
+
+function describeEmpty({ rows }: NodeTables, isOneNode: boolean): string {
+  const hasLastRows = rows.some((row) => hasEnded(row.status) && Number(row.row_count) > 0);
+  if (isOneNode || !hasLastRows) return 'This table has no rows.';
+  return 'No running node has rows in this table. Choose a node below to see its last rows.';
 }
 
 /** Keeps the rows while only their order changes, so that the table keeps its focus and scroll position. */
@@ -98,14 +105,16 @@ export function TableRows({ table, node, schema, nodes }: Props) {
   const columns = ownColumns(schema.answer?.columns ?? []);
   const keys =
     ADDED_KEYS.get(sort.label ?? '') ?? columns.map(({ name }) => name).filter((name) => name === sort.label);
-  const select = sql`
-SELECT * FROM ${time.table(table)}
-WHERE ${node ? nodeCondition(node) : sql`TRUE`} AND ${containsText(columns, filter, !node)}`;
+  const source = sql`${time.table(table, rowsOf(node ?? ''))}
+WHERE ${node ? nodeCondition(node) : sql`TRUE`}`;
+  const select = sql`SELECT * FROM ${source} AND ${containsText(columns, filter, !node)}`;
   const { query, isSorting } = useSorted(onlyIf(Boolean(schema.answer), select), orderBy(keys, sort.direction));
 
   const count = query.answer?.rows.length ?? 0;
-  const total = nodes.query.answer?.isCut ? 0 : nodes.rows.reduce((sum, row) => sum + Number(row.row_count ?? 0), 0);
-  const isPartial = (filter !== '' || count === ROWS_MAX) && total > count;
+  const mayHaveMore = query.answer !== undefined && (filter !== '' || count === ROWS_MAX);
+  const all = useQuery<{ total: string }>(onlyIf(mayHaveMore, sql`SELECT COUNT(*) AS total FROM ${source}`));
+  const total = Number(all.answer?.rows[0]?.total ?? 0);
+  const isPartial = total > count;
   const size = isPartial
     ? `${formatNumber(count)} of ${plural(total, 'row')}`
     : `${count === ROWS_MAX && total === 0 ? 'first ' : ''}${plural(count, 'row')}`;
@@ -120,11 +129,11 @@ WHERE ${node ? nodeCondition(node) : sql`TRUE`} AND ${containsText(columns, filt
       }
       tools={<FilterInput label="Filter rows" value={typed} onChange={setTyped} />}
       query={schema.answer ? query : schema}
-      extras={[nodes.query]}
+      extras={[all, nodes.query]}
       limit={ROWS_MAX}
       note={noteOf(nodes, node !== undefined)}
       footnote={shown.some(isTime) && 'Pushed times are in UTC.'}
-      empty={filter ? 'No row matches the filter.' : 'This table has no rows.'}
+      empty={filter ? 'No row matches the filter.' : describeEmpty(nodes, node !== undefined)}
       missing="This table does not exist at the selected time."
     >
       {(rows) => (

@@ -6,7 +6,7 @@ import { DataTable, type Column } from '../../components/DataTable';
 import { Panel } from '../../components/Panel';
 import { rolesOf } from '../../lib/measure';
 import { describeOptions, ownColumns, type NodeTable, type TableOptions } from '../../lib/tables';
-import { nodeName } from '../../sql/nodes';
+import { nodeName, rowsOf } from '../../sql/nodes';
 import { sql } from '../../sql/template';
 import { useNodesOfTable, useTableOptions, type NodeTables } from '../../state/tables';
 import { useTime } from '../../state/time';
@@ -66,7 +66,7 @@ function Options({ query }: { query: QueryState<TableOptions> }) {
 export function TableView({ table, node }: { table: string; node?: string }) {
   const time = useTime();
   // The columns that the user may read at the selected time.
-  const schema = useQuery<AnyRow>(sql`SELECT * FROM ${time.table(table)} LIMIT 0`);
+  const schema = useQuery<AnyRow>(sql`SELECT * FROM ${time.table(table, rowsOf(node ?? ''))} LIMIT 0`);
   const nodes = useNodesOfTable(table, node);
   const columns = ownColumns(schema.answer?.columns ?? []);
   const options = useTableOptions(table);

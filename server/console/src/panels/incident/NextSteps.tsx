@@ -18,7 +18,7 @@ import { KillButtons, type Target } from '../KillButtons';
 /** The diagnosis is as old as its last sample, so the confirmation shows what the session is doing now. */
 function Kill({ node, session_id, query_only }: Extract<Action, { type: 'kill' }>) {
   const { answer, error } = useQuery<Target>(sql`
-SELECT node_type, node_id, status, id, user, host, info FROM ${clusterTable('processlist')}
+SELECT node_type, node_id, status, id, user, host, info FROM ${clusterTable('processlist', 'lastKnown')}
 WHERE ${nodeCondition(node)} AND id = ${integer(String(session_id))}`);
   const lacking = useLacking('kill', node);
   if (error)
@@ -44,7 +44,7 @@ const STARTED = 'The change was started. The Configuration page shows its progre
 /** The setting may have changed since the diagnosis, so the confirmation shows its value and insists on it. */
 function SetConfig({ text, statement, node, setting }: Offer & { node: string; setting: string }) {
   const { answer, error } = useQuery<{ value: string | null }>(
-    sql`SELECT value FROM ${clusterTable('config')} WHERE ${nodeCondition(node)} AND \`key\` = ${setting}`,
+    sql`SELECT value FROM ${clusterTable('config', 'lastKnown')} WHERE ${nodeCondition(node)} AND \`key\` = ${setting}`,
   );
   const lacking = useLacking('config', node);
   const confirmation = () => ({
