@@ -14,7 +14,7 @@ use tokio::runtime::Runtime;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use unum_catalog::access::Rights;
-use unum_catalog::tables::columnar::chunks;
+use unum_catalog::tables::columnar::{self, chunks};
 use unum_catalog::{Command, StampedPush, State};
 use unum_common::tunable::Tunable;
 use unum_proto::model::{DataType, NodeDescription, NodeKey, Push, Row, SqlSession, TableSnapshot, Value};
@@ -93,7 +93,9 @@ fn apply(c: &mut Criterion) {
 
 fn columns(c: &mut Criterion) {
     let state = full();
-    let cpu = |state: &State| chunks::whole_column(state, state.tables.values().next().unwrap(), 0).unwrap();
+    let cpu = |state: &State| {
+        chunks::whole_column(state, state.tables.values().next().unwrap(), 0, columnar::Rows::Running).unwrap()
+    };
     cpu(&state);
     let command = Command::Pushes { received_at_us: 2, pushes: (0..20).map(|n| push(n * 500, 2)).collect() };
     c.bench_function("one column of 10,000 nodes after 20 pushes", |b| {

@@ -31,6 +31,7 @@ pub use unum_service::ingest::upload::{check_keys_label, keys_label_examples};
 use unum_service::live::LiveQueries;
 use unum_service::mutation::replica_settings::LocalReplica;
 use unum_service::node_config::ConfigService;
+use unum_service::presence::PresenceService;
 use unum_service::query::{QueryService, Threads};
 use unum_service::query_registry::QueryRegistry;
 pub use unum_service::query_registry::processlist::COLUMNS as PROCESSLIST_COLUMNS;
@@ -108,6 +109,7 @@ impl InMemoryReplica {
             backups,
             history,
             config,
+            presence: PresenceService::new(group.clone()),
             log_ins,
             enrolments,
             revocations: Revocations::default(),

@@ -260,6 +260,7 @@ impl NodeBuilder {
         let settings_file = self.settings_file.or_else(default_file).map(|path| SettingsFile { path, node_type });
 
         let mut client = Client::builder(self.endpoints)
+            .on_socket(close_on_fork)
             .option_names(OptionNames::OF_NODE)
             .timeout(REQUEST_TIMEOUT)
             .certificates(certificates.clone());
@@ -272,6 +273,12 @@ impl NodeBuilder {
         node.wait_for_settings(self.settings_wait);
         Ok(node)
     }
+}
+
+#[cfg_attr(not(unix), expect(unused_variables))]
+fn close_on_fork(socket: &tokio::net::TcpStream) {
+    #[cfg(unix)]
+    unum_close_on_fork::register(std::os::fd::AsFd::as_fd(socket));
 }
 
 #[cfg(test)]

@@ -81,7 +81,8 @@ impl Node {
         self.shared.status()
     }
 
-    /// Stops pushing and releases the lease, or [removes the node](NodeBuilder::remove_on_stop).
+    /// Stops pushing and releases the lease. The node turns `stopped`, or is [removed](NodeBuilder::remove_on_stop), and
+    /// its rows leave the results at once.
     ///
     /// A node with [counters](crate::TableOptions::counters) first reads and pushes its tables once more. Any other does
     /// not wait for a running provider or callback.

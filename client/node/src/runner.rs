@@ -28,6 +28,9 @@ const LEASE_REMEDY: &str = "This `Node` keeps trying, and resumes when the lease
 /// The time between attempts while another publisher holds the lease. The publisher's backoff can extend it.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+/// The same during the first `RETRY_PAUSE`, in which the cluster notices a predecessor's crash.
+const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(200);
+
 /// How long a starting node waits for the cluster before it uses its settings file.
 const FILE_DELAY: Duration = Duration::from_secs(1);
 
@@ -105,6 +108,8 @@ struct Connection {
     subscription: Option<Subscription>,
     /// The values that were last applied without a subscription.
     initial: Option<InitialSettings>,
+    /// The task that holds the lease's presence stream, if there is a lease.
+    presence: JoinSet<()>,
     _discovery: JoinSet<()>,
 }
 
@@ -117,7 +122,14 @@ impl Connection {
         shared.set_client(client.clone());
         let mut discovery = JoinSet::new();
         discovery.spawn(discover_endpoints(client, options.interval));
-        Ok(Self { publisher, lease: Lease::Missing, subscription: None, initial: None, _discovery: discovery })
+        Ok(Self {
+            publisher,
+            lease: Lease::Missing,
+            subscription: None,
+            initial: None,
+            presence: JoinSet::new(),
+            _discovery: discovery,
+        })
     }
 }
 
@@ -202,6 +214,7 @@ impl Runner {
         }
         let interval = self.options.interval;
         let mut schedule = Schedule::new(interval, Offset::random(), Instant::now());
+        let mut held_since = None;
         loop {
             let started = Instant::now();
             let (request, urgency) = self.shared.take_request();
@@ -217,8 +230,10 @@ impl Runner {
                 Err(error) => status.error = Some(error),
             });
             let after = |pause: Duration| started + pause.min(interval);
+            held_since = matches!(result, Err(Error::NameHeld(_))).then(|| held_since.unwrap_or(started));
             let next_at = match &result {
                 Ok(_) => schedule.due(),
+                Err(_) if held_since.is_some_and(|since| started - since < RETRY_PAUSE) => after(FIRST_RETRY_PAUSE),
                 Err(Error::NotPermitted(_) | Error::Refused(_) | Error::Protocol(_)) => after(REJECTION_PAUSE),
                 Err(_) => after(RETRY_PAUSE).max(self.connection.publisher.retry_at().unwrap_or(started)),
             };
@@ -267,12 +282,12 @@ impl Runner {
         let names = Vec::from_iter(snapshots.iter().map(|snapshot| snapshot.schema.name.clone()));
         snapshots.extend(self.settings.table()?);
         snapshots.extend(self.declarations.table());
-        let Connection { publisher, lease, subscription, .. } = &mut self.connection;
+        let Connection { publisher, lease, subscription, presence, .. } = &mut self.connection;
         publisher.leave_out(errors.iter().map(|(table, why)| TableRefusal::stale(table, why)).collect());
         let pushed = publisher.push(snapshots).await;
         if publisher.has_lost_lease() {
             // Only the holder of the lease may apply settings and report on them.
-            (*lease, *subscription) = (Lease::Missing, None);
+            (*lease, *subscription, *presence) = (Lease::Missing, None, JoinSet::new());
             return Err(Error::NameHeld("the node was removed, or another publisher has taken its lease".into()));
         }
         let ack = pushed?;
@@ -298,11 +313,15 @@ impl Runner {
     }
 
     async fn register(&mut self) -> Result<(), Error> {
-        let Connection { publisher, lease, .. } = &mut self.connection;
+        let Connection { publisher, lease, presence, .. } = &mut self.connection;
         *lease = Lease::Requested;
         let registered = publisher.register().await;
         *lease = if registered.is_ok() { Lease::Held } else { Lease::Missing };
-        registered.map(drop)
+        registered?;
+
+        let shared = Arc::clone(&self.shared);
+        presence.spawn(publisher.hold_presence(move || drop(shared.request_push(Urgency::Batched))));
+        Ok(())
     }
 
     async fn release(&mut self) -> Result<(), Error> {
@@ -317,7 +336,7 @@ impl Runner {
             return Ok(());
         }
         if !self.options.removes_node {
-            publisher.release().await?;
+            publisher.stop().await?;
         } else if !publisher.remove_node().await? {
             let node = &self.options.node.key;
             tracing::warn!(%node, "node not removed: it has another publisher, or the feature level is below 4");

@@ -12,7 +12,8 @@ use unum_sdk::{Client, Diagnostic, Error, ErrorCode, Found, FromValue, ValueRef}
 
 use crate::Timestamp;
 
-/// Runs queries with the reader's privileges, in a session with the default `sql_mode` and the time zone UTC.
+/// Runs queries with the reader's privileges, in a session with the default `sql_mode`, the time zone UTC and
+/// `last_known` set.
 #[async_trait]
 pub trait Sql: Sync {
     /// Runs one `SELECT`.
@@ -150,7 +151,7 @@ impl FromValue for Cell {
 #[async_trait]
 impl Sql for Client {
     async fn select(&self, sql: &str) -> Result<Rows, Failure> {
-        let result = self.query(sql).await.map_err(|error| match (error.code(), error) {
+        let result = self.query_last_known(sql).await.map_err(|error| match (error.code(), error) {
             (_, Error::NotPermitted(message)) => Failure::Denied(message),
             (ErrorCode::UnknownDatabase | ErrorCode::UnknownTable | ErrorCode::UnknownColumn, _) => Failure::Missing,
             (ErrorCode::Unreachable, error) => Failure::Fatal(error),

@@ -106,6 +106,14 @@ impl ClientBuilder {
         Self { user: user.into(), ..self }
     }
 
+    /// Shows each new socket to a function.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_socket(mut self, observe: fn(&tokio::net::TcpStream)) -> Self {
+        self.dialer.on_socket = observe;
+        self
+    }
+
     /// Makes errors name the caller's options instead of the flags of the `unum` command.
     #[doc(hidden)]
     #[must_use]

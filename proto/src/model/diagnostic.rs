@@ -142,7 +142,7 @@ codes! {
     }
     Warning {
         Other "other" "A warning without a code of its own.",
-        NodeStale "node_stale" "The node is not up, is overdue or cannot read its source, so its rows may be old.",
+        NodeStale "node_stale" "The node is not up, is overdue or cannot read its source, so its rows may be old or omitted.",
         TableStale "table_stale" "The node is up, but cannot collect the table.",
         NodeUnreported "node_unreported" "The node did not report the table for part of the range.",
         MoreNodes "more_nodes" "More nodes are stale or did not report than the other warnings name.",

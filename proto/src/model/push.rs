@@ -43,13 +43,18 @@ impl NodeDescription {
     #[doc(hidden)]
     pub const RETIRED_LABEL: &str = "unum.retired";
 
+    /// The label of a single push that takes several messages. Their sequence numbers would suggest a running process.
+    #[doc(hidden)]
+    pub const SINGLE_PUSH_LABEL: &str = "unum.single_push";
+
     /// An SQL condition on `nodes` that selects the nodes that are expected to push again. It excludes retired nodes and
     /// one-off publishers: nodes with the maximum TTL (the default for `unum push` and HTTP), and nodes that have pushed
-    /// only once with `TTL_MS_DEFAULT`.
+    /// only once with `TTL_MS_DEFAULT`, unless they are services.
     #[doc(hidden)]
     pub fn expects_pushes_sql() -> String {
         format!(
-            "ttl_ms < {TTL_MS_MAX} AND (ttl_ms <> {TTL_MS_DEFAULT} OR sequence > 1) AND labels NOT LIKE '%\"{}\":%'",
+            "ttl_ms < {TTL_MS_MAX} AND (ttl_ms <> {TTL_MS_DEFAULT} OR sequence > 1 OR labels LIKE '%\"{ALL_TABLES_LABEL}\":%') \
+             AND labels NOT LIKE '%\"{}\":%'",
             Self::RETIRED_LABEL
         )
     }

@@ -1,6 +1,7 @@
 //! Outbound gRPC connections: lazy connect, fallback addresses and the TLS handshake.
 
 use std::io::{Error, ErrorKind};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -44,15 +45,18 @@ pub fn connect_lazy(endpoint: &Endpoint, timeout: Duration, secured: Option<Secu
     connect_lazy_or(endpoint, timeout, secured, |_| Vec::new())
 }
 
-/// Like [`connect_lazy`], with a timeout that is chosen for each TLS handshake.
+/// Is called with each new socket, and returns the timeout of its TLS handshake.
+type OnConnect = Arc<dyn Fn(&TcpStream) -> Duration + Send + Sync>;
+
+/// Like [`connect_lazy`]. `on_connect` sees each new socket, and returns the timeout of its TLS handshake.
 #[doc(hidden)]
-pub fn connect_lazy_with_handshake(
+pub fn connect_lazy_observed(
     endpoint: &Endpoint,
     timeout: Duration,
-    handshake_timeout: impl Fn() -> Duration + Send + Sync + 'static,
+    on_connect: impl Fn(&TcpStream) -> Duration + Send + Sync + 'static,
     secured: Option<Secured>,
 ) -> Channel {
-    channel(endpoint, timeout, handshake_timeout, secured, |_| Vec::new())
+    channel(endpoint, timeout, Arc::new(on_connect), secured, |_| Vec::new())
 }
 
 /// Like [`connect_lazy`], for a peer that may have moved. If connecting fails, tries the addresses that `elsewhere`
@@ -63,13 +67,13 @@ pub fn connect_lazy_or(
     secured: Option<Secured>,
     elsewhere: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Channel {
-    channel(endpoint, timeout, move || timeout, secured, elsewhere)
+    channel(endpoint, timeout, Arc::new(move |_| timeout), secured, elsewhere)
 }
 
 fn channel(
     endpoint: &Endpoint,
     timeout: Duration,
-    handshake_timeout: impl Fn() -> Duration + Send + Sync + 'static,
+    on_connect: OnConnect,
     secured: Option<Secured>,
     elsewhere: impl Fn(&str) -> Vec<String> + Send + Sync + 'static,
 ) -> Channel {
@@ -80,14 +84,14 @@ fn channel(
     connector.set_nodelay(true);
     endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| {
         let others = uri.authority().map_or_else(Vec::new, |authority| elsewhere(authority.as_str()));
-        let (mut connector, secured, handshake_timeout) = (connector.clone(), secured.clone(), handshake_timeout());
+        let (mut connector, secured, on_connect) = (connector.clone(), secured.clone(), Arc::clone(&on_connect));
         async move {
-            let mut connected = connect(&mut connector, uri, secured.as_ref(), handshake_timeout).await;
+            let mut connected = connect(&mut connector, uri, secured.as_ref(), &on_connect).await;
             for other in others {
                 if connected.is_err()
                     && let Ok(uri) = format!("http://{other}").parse()
                 {
-                    connected = connect(&mut connector, uri, secured.as_ref(), handshake_timeout).await;
+                    connected = connect(&mut connector, uri, secured.as_ref(), &on_connect).await;
                 }
             }
             connected.map(|(stream, peer_trust)| TokioIo::new(CoalescingStream::new(stream).checking(peer_trust)))
@@ -101,9 +105,10 @@ async fn connect(
     connector: &mut HttpConnector<Resolver>,
     uri: Uri,
     secured: Option<&Secured>,
-    handshake_timeout: Duration,
+    on_connect: &OnConnect,
 ) -> std::result::Result<(Stream, Option<PeerTrust>), StdError> {
     let socket = connector.call(uri).await?.into_inner();
+    let handshake_timeout = on_connect(&socket);
     let Some(secured) = secured else { return Ok((Either::Left(socket), None)) };
     // A channel polls this future only while a request waits. A replica must not have to wait for the next request.
     AbortOnDropHandle::new(tokio::spawn(handshake(socket, secured.clone(), handshake_timeout))).await?

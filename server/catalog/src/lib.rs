@@ -48,7 +48,7 @@ pub use nodes::node::{Node, NodeStatus, Repeated, TTLS_UNTIL_DOWN};
 pub use nodes::publisher::{Publisher, Rival};
 pub use nodes::publisher_identity::{AuthMethod, PublisherCredentials};
 pub use nodes::records::NODES_MAX;
-pub use replay::{Database, format_1, level_of_builtin_rule};
+pub use replay::{Database, format_1, level_of_builtin_rule, level_of_builtin_text};
 pub use sample::SampleRecord;
 pub use state::State;
 pub use tables::schema::{ColumnFacts, KnownSchema, Widened};

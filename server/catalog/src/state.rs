@@ -76,6 +76,7 @@ registry! {
     pub(crate) pace: nodes::pace::PaceRecord,
     pub(crate) declared_types: tables::declared_types::TypeDeclarations,
     pub(crate) appended: tables::rows::AppendedMarks,
+    pub(crate) presences: nodes::presence::Presences,
 }
 
 impl State {

@@ -5,7 +5,8 @@ use unum_proto::model::FeatureLevel;
 /// The rules by which a SELECT is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
-    /// `ANY_VALUE` always aggregates, `||` concatenates even conditions, and `FOUND_ROWS()` is 0.
+    /// `ANY_VALUE` always aggregates, `||` concatenates even conditions, `FOUND_ROWS()` is 0, and tables include the
+    /// nodes that no longer run.
     Original,
     Current,
 }

@@ -158,6 +158,8 @@ pub const WAIT_TIMEOUT: &str = "wait_timeout";
 pub const ACTIVE_ROLES: &str = "active_roles";
 /// The session's read consistency level.
 pub const CONSISTENCY: &str = "consistency";
+/// 1 if every table includes the nodes that no longer run, as in schema `last_known`.
+pub const LAST_KNOWN: &str = "last_known";
 /// The statement timeout in milliseconds. 0 uses the client's deadline.
 pub const MAX_EXECUTION_TIME: &str = "max_execution_time";
 /// The variable for the per-statement memory limit. A session's limit cannot exceed the replica's.
@@ -206,6 +208,11 @@ pub fn chosen_roles(session: &SqlSession) -> Option<BTreeSet<UserName>> {
 /// Whether the session is in a snapshot transaction.
 pub fn has_snapshot(session: &SqlSession) -> bool {
     session.variables.get(SNAPSHOT_REVISION).is_some_and(|revision| revision != "0")
+}
+
+/// Whether the session has set [`LAST_KNOWN`].
+pub fn reads_last_known(session: &SqlSession) -> bool {
+    session.variables.get(LAST_KNOWN).is_some_and(|flag| flag != "0")
 }
 
 /// The character set of all text.
@@ -267,6 +274,7 @@ static VARIABLES: &[Variable] = &[
     Variable { name: "interactive_timeout", first: DefaultValue::Number(WAIT_S), takes: AcceptedValues::Number },
     Variable { name: "join_buffer_size", first: DefaultValue::Number(262_144), takes: AcceptedValues::Number },
     Variable { name: "last_insert_id", first: DefaultValue::Number(0), takes: AcceptedValues::Anything },
+    Variable { name: LAST_KNOWN, first: DefaultValue::Number(0), takes: AcceptedValues::Flag },
     Variable { name: "lc_messages", first: DefaultValue::Text(LANGUAGE), takes: AcceptedValues::Anything },
     Variable { name: "lc_time_names", first: DefaultValue::Text(LANGUAGE), takes: AcceptedValues::Checked(language) },
     Variable { name: "license", first: DefaultValue::Text(env!("CARGO_PKG_LICENSE")), takes: AcceptedValues::Nothing },

@@ -8,7 +8,9 @@ use unum_raft::{Group, ProposeError};
 use unum_service::ingest::IngestService;
 use unum_service::ingest::registration::PublisherService;
 use unum_service::node_config::{ConfigService, WatchCursor};
+use unum_service::presence::{PresenceService, StreamId, WatchedStream};
 
+use super::connections::Peer;
 use super::overload;
 
 /// The calls of `unum.v1.Ingest`, `Tables`, `Config` and `Settings`. Each authorizes its caller for the node.
@@ -17,11 +19,27 @@ pub struct Publishing {
     ingest: IngestService,
     publishers: PublisherService,
     config: ConfigService,
+    presence: PresenceService,
+}
+
+/// Keep it for as long as its stream is open.
+#[derive(Debug)]
+pub(super) struct Presence {
+    stream: WatchedStream,
+    peer: Peer,
+}
+
+impl Drop for Presence {
+    fn drop(&mut self) {
+        if self.peer.has_closed() {
+            self.stream.closed_by_node();
+        }
+    }
 }
 
 impl Publishing {
-    pub fn new(group: Group, ingest: IngestService, config: ConfigService) -> Self {
-        Self { publishers: PublisherService::new(group, ingest.limits()), ingest, config }
+    pub fn new(group: Group, ingest: IngestService, config: ConfigService, presence: PresenceService) -> Self {
+        Self { publishers: PublisherService::new(group, ingest.limits()), ingest, config, presence }
     }
 
     /// Checks that `who` may still act as the node.
@@ -84,7 +102,28 @@ impl Publishing {
             let removed = self.publishers.remove_as(who, &node, epoch).await?;
             return Ok(wire::ReleaseReply { released: removed, removed });
         }
-        Ok(wire::ReleaseReply { released: self.publishers.release_as(who, node, epoch).await?, removed: false })
+        let released = match request.stopped {
+            true => self.publishers.stop_as(who, node, epoch).await?,
+            false => self.publishers.release_as(who, node, epoch).await?,
+        };
+        Ok(wire::ReleaseReply { released, removed: false })
+    }
+
+    /// Opens a presence stream that comes from `peer`. Returns `None` if it is not watched.
+    pub(super) async fn presence(
+        &self,
+        who: &Principal,
+        request: wire::PresenceRequest,
+        peer: Peer,
+    ) -> Result<Option<Presence>, ProposeError> {
+        let wire::PresenceRequest { node, epoch, stream: number, local_address } = request;
+        let invalid = |_| refused(Invalid::new("local_address is not a socket address", "use IP:PORT or [IP]:PORT"));
+        let is_direct = peer.is_at(local_address.parse().map_err(invalid)?);
+        if number == 0 {
+            return Err(refused(Invalid::new("the stream's number is 0", "start at 1")));
+        }
+        let stream = self.presence.open(who, StreamId { node: node_key(node)?, epoch, number }, is_direct).await?;
+        Ok(stream.map(|stream| Presence { stream, peer }))
     }
 
     /// Streams a node's desired values. The stream ends only with an error.

@@ -20,7 +20,7 @@ use unum_common::log_throttle::LogThrottle;
 use unum_proto::model::{Principal, Who};
 use unum_proto::pki::tls::{Callers, Certificates, IdentityMap, PresentedCertificate};
 
-use super::connections::Connection;
+use super::connections::{Connection, Peer};
 use super::revocations::Revocations;
 
 /// How long a connection with a revoked certificate stays open, so that the client can read the error.
@@ -78,6 +78,7 @@ pub(crate) struct IssuedAt(pub i64);
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     at: TcpConnectInfo,
+    peer: Peer,
     /// Set before the first request, unless the client authenticates by password.
     principal: Arc<OnceLock<Principal>>,
     /// The issue time of the client's certificate.
@@ -90,9 +91,14 @@ pub(crate) struct Caller {
 impl Caller {
     /// Attaches the caller's address and principal to a request. A request without a principal is unauthenticated.
     pub(crate) fn attach_caller<B>(mut request: Request<B>) -> Request<B> {
+        // Each extension costs every request an allocation.
+        let needs_peer = request.uri().path() == "/unum.v1.Ingest/Presence";
         let extensions = request.extensions_mut();
-        if let Some(Self { at, principal, issued_at, .. }) = extensions.remove::<Self>() {
+        if let Some(Self { at, peer, principal, issued_at, .. }) = extensions.remove::<Self>() {
             extensions.insert(at);
+            if needs_peer {
+                extensions.insert(peer);
+            }
             if let Some(issued_at) = issued_at.get() {
                 extensions.insert(*issued_at);
             }
@@ -113,7 +119,14 @@ impl Secured {
         revocations: &Revocations,
     ) -> Self {
         let (at, revocations) = (connection.connect_info(), revocations.clone());
-        let caller = Caller { at, principal: Arc::default(), issued_at: Arc::default(), callers, revocations };
+        let caller = Caller {
+            at,
+            peer: connection.peer(),
+            principal: Arc::default(),
+            issued_at: Arc::default(),
+            callers,
+            revocations,
+        };
         let state = match certificates {
             None => {
                 caller.is(Principal::Anybody);
@@ -207,7 +220,14 @@ pub(super) async fn secure(
     revocations: &Revocations,
 ) -> Result<(TlsStream<Connection>, Option<Principal>)> {
     let (at, callers, revocations) = (connection.connect_info(), Callers::All, revocations.clone());
-    let caller = Caller { at, principal: Arc::default(), issued_at: Arc::default(), callers, revocations };
+    let caller = Caller {
+        at,
+        peer: connection.peer(),
+        principal: Arc::default(),
+        issued_at: Arc::default(),
+        callers,
+        revocations,
+    };
     let accept = certificates.accept_without_protocol(connection).ok_or(ErrorKind::NotConnected)?;
     let late = |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out");
     let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, accept.into_fallible())

@@ -15,7 +15,7 @@ use crate::pieces::{joined, pieces};
 use crate::served::{self, CLUSTER};
 
 /// The gRPC methods to fuzz. The number at the start of an input selects one.
-const METHODS: [&str; 33] = [
+const METHODS: [&str; 34] = [
     "Query/Execute",
     "Ingest/Publish",
     "Ingest/Register",
@@ -49,6 +49,7 @@ const METHODS: [&str; 33] = [
     "Sessions/ReportKill",
     "Collectors/Watch",
     "Tables/Describe",
+    "Ingest/Presence",
 ];
 
 /// Timeout for the first response, since some calls block indefinitely.
@@ -165,7 +166,17 @@ pub fn seeds() -> Vec<Vec<u8>> {
                     .encode_to_vec(),
             ],
         ),
-        call("Ingest/Release", vec![wire::ReleaseRequest { node: node(), epoch: 1, remove: false }.encode_to_vec()]),
+        call(
+            "Ingest/Release",
+            vec![wire::ReleaseRequest { node: node(), epoch: 1, ..Default::default() }.encode_to_vec()],
+        ),
+        call(
+            "Ingest/Presence",
+            vec![
+                wire::PresenceRequest { node: node(), epoch: 1, stream: 1, local_address: "[::1]:9".into() }
+                    .encode_to_vec(),
+            ],
+        ),
         call(
             "Config/Watch",
             vec![

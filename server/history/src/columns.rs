@@ -92,8 +92,7 @@ impl Reading {
 }
 
 pub(crate) fn parse_status(text: &str) -> Option<NodeStatus> {
-    let all = [NodeStatus::Up, NodeStatus::Stale, NodeStatus::Down, NodeStatus::Removed];
-    all.into_iter().find(|status| status.as_str() == text)
+    NodeStatus::ALL.into_iter().find(|status| status.as_str() == text)
 }
 
 /// A row that a sample adds or removes. Additions correspond, in order, to the records of the rows series.

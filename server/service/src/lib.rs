@@ -34,6 +34,7 @@ pub mod maintenance;
 pub mod mutation;
 pub mod node_config;
 pub mod pace;
+pub mod presence;
 mod proposal;
 pub mod query;
 pub mod query_registry;

@@ -6,12 +6,14 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use datafusion::common::ScalarValue;
 use datafusion::execution::{SessionState, TaskContext};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::future::BoxFuture;
+use unum_catalog::tables::columnar::Rows;
 use unum_common::tunable::Tunable;
 use unum_dialect::syntax::modes::has_no_escapes;
-use unum_dialect::syntax::names::current_schema;
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, current_schema};
 use unum_dialect::syntax::{Digest, Tokens};
 use unum_dialect::variables;
 use unum_dialect::variables::Context;
@@ -184,7 +186,7 @@ impl Engine {
         let small =
             plan.lookup.as_ref().and_then(|lookup| lookup.cells(view, values, SMALL_BYTES_MAX.min(limits.bytes)));
         match small.filter(|small| small.rows <= limits.rows) {
-            Some(small) => LookupOutcome::Found(ResultHead::new(plan, view), small),
+            Some(small) => LookupOutcome::Found(ResultHead::new(plan, view, values), small),
             None => LookupOutcome::TooMuch,
         }
     }
@@ -194,7 +196,7 @@ impl Engine {
         let Read::Kept(CachedRead { plan, values, .. }) = read else { return Ok(None) };
         let Some(lookup) = plan.lookup.as_ref().filter(|_| plan.serves(view)) else { return Ok(None) };
         let Some(parts) = lookup.rows(view, values) else { return Ok(None) };
-        Execution::ready(plan, view, self.limits(&view.session), parts).map(Some)
+        Execution::ready(ResultHead::new(plan, view, values), self.limits(&view.session), parts).map(Some)
     }
 
     /// Executes a read over a view. Rows are computed on demand.
@@ -207,7 +209,7 @@ impl Engine {
         match read {
             Read::New(select) => self.plan_and_run(view, select, memory).await,
             Read::Kept(CachedRead { plan, values, .. }) if plan.serves(&view) => {
-                self.run(&view, plan, plan.bound(&view, values)?, self.planner.tasks(memory, plan))
+                self.run(&view, (plan, values), plan.bound(&view, values)?, self.planner.tasks(memory, plan))
             }
             Read::Kept(CachedRead { sql, parameters, .. }) => {
                 let select = self.again(&Tokens::parse(sql)?.bind(parameters)?, &view)?;
@@ -264,34 +266,31 @@ impl Engine {
             view.may_see_view(definition).map_err(Error::denied)?;
             select = of_view;
         }
+        let view = if select.reads_last_known { view.with_rows(DEFAULT_SCHEMA, Rows::LastKnown) } else { view };
         let session = self.planner.session(Arc::clone(&view), memory)?;
         let (plan, kept) = Planner::plan(&view, &session, select).await?;
-        let runnable = match kept {
-            Some(kept_under) => plan.bound(&view, &plan.values(&kept_under.fingerprint).unwrap_or_default())?,
-            None => plan::bound_once(Arc::clone(&plan.physical), &view)?,
-        };
-        if let Some(kept_under) = kept {
-            self.plans.put(kept_under, Arc::clone(&plan));
-        }
-        self.start(&view, &session, &plan, runnable)
+        let Some(kept_under) = kept else { return self.run_once(&view, &session, &plan) };
+        let values = plan.values(&kept_under.fingerprint).unwrap_or_default();
+        let runnable = plan.bound(&view, &values)?;
+        self.plans.put(kept_under, Arc::clone(&plan));
+        self.run(&view, (&plan, &values), runnable, tasks_of(&session, &plan))
     }
 
-    /// Runs a plan in the session that made it.
-    pub(crate) fn start(
+    /// Runs a plan that is not cached, in the session that made it.
+    pub(crate) fn run_once(
         &self,
-        view: &ReadContext,
+        view: &Arc<ReadContext>,
         session: &SessionState,
         plan: &Plan,
-        runnable: Arc<dyn ExecutionPlan>,
     ) -> Result<Execution, Error> {
-        let config = session.config().clone().with_batch_size(plan.batch_rows);
-        self.run(view, plan, runnable, Arc::new(TaskContext::from(session).with_session_config(config)))
+        let runnable = plan::bound_once(Arc::clone(&plan.physical), view)?;
+        self.run(view, (plan, &[]), runnable, tasks_of(session, plan))
     }
 
     fn run(
         &self,
         view: &ReadContext,
-        plan: &Plan,
+        (plan, values): (&Plan, &[ScalarValue]),
         runnable: Arc<dyn ExecutionPlan>,
         tasks: Arc<TaskContext>,
     ) -> Result<Execution, Error> {
@@ -299,18 +298,24 @@ impl Engine {
         let memory = memory_of(&tasks)?;
         let stream =
             datafusion::physical_plan::execute_stream(runnable, tasks).map_err(|error| memory.explain(error))?;
-        Ok(Execution::stream(plan, view, self.limits(&view.session), stream, memory))
+        Ok(Execution::stream(plan, ResultHead::new(plan, view, values), self.limits(&view.session), stream, memory))
     }
+}
+
+fn tasks_of(session: &SessionState, plan: &Plan) -> Arc<TaskContext> {
+    let config = session.config().clone().with_batch_size(plan.batch_rows);
+    Arc::new(TaskContext::from(session).with_session_config(config))
 }
 
 /// The session settings that affect a statement's meaning, for the plan cache key.
 fn place(session: &SqlSession) -> Cow<'_, str> {
     // This mode changes the default escape character of LIKE.
     let escapes = if has_no_escapes(session) { " no escapes" } else { "" };
+    let rows = if variables::reads_last_known(session) { " last known" } else { "" };
     match (variables::time_zone(session), variables::select_limit(session)) {
-        ("UTC", None) if escapes.is_empty() => Cow::Borrowed(current_schema(session)),
-        (zone, None) => Cow::Owned(format!("{} {zone}{escapes}", current_schema(session))),
-        (zone, Some(limit)) => Cow::Owned(format!("{} {zone} {limit}{escapes}", current_schema(session))),
+        ("UTC", None) if escapes.is_empty() && rows.is_empty() => Cow::Borrowed(current_schema(session)),
+        (zone, None) => Cow::Owned(format!("{} {zone}{escapes}{rows}", current_schema(session))),
+        (zone, Some(limit)) => Cow::Owned(format!("{} {zone} {limit}{escapes}{rows}", current_schema(session))),
     }
 }
 

@@ -71,8 +71,8 @@ pub use unum_dialect::syntax::modes::{has_no_escapes, plain};
 pub use unum_dialect::syntax::names::{self, current_schema};
 pub use unum_dialect::syntax::script::{Bound, parameters, statements, with_literals};
 pub use unum_dialect::variables::{
-    ACTIVE_ROLES, AUTOCOMMIT, CONSISTENCY, IN_TRANSACTION, MAX_EXECUTION_TIME, READ_ONLY, SNAPSHOT_REVISION, WAIT_S,
-    WAIT_TIMEOUT, version,
+    ACTIVE_ROLES, AUTOCOMMIT, CONSISTENCY, IN_TRANSACTION, LAST_KNOWN, MAX_EXECUTION_TIME, READ_ONLY,
+    SNAPSHOT_REVISION, WAIT_S, WAIT_TIMEOUT, version,
 };
 pub use unum_dialect::{Error, ErrorKind, Named};
 pub use unum_dialect::{running, warnings};

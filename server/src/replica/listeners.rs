@@ -130,14 +130,14 @@ impl Context<'_> {
         live: LiveQueries,
         telemetry: Telemetry,
     ) {
-        let Services { group, ingest, query, config, log_ins, revocations, .. } = services;
+        let Services { group, ingest, query, config, presence, log_ins, revocations, .. } = services;
         let certificates = &self.options.certificates;
         let local_only = certificates.is_none() && !self.options.is_insecure;
         let hosts = HostNames::new(&self.options.http_hosts, local_only || listener.addr().ip().is_loopback());
         let api = QueryApi { queries: query.clone(), log_ins: log_ins.clone(), local_only, hosts };
         let publishers = http::Publishers {
             uploads: UploadService::new(ingest.clone()),
-            publishing: Publishing::new(group.clone(), ingest.clone(), config.clone()),
+            publishing: Publishing::new(group.clone(), ingest.clone(), config.clone(), presence.clone()),
             live,
             client_slots: grpc.slots(),
             shed: ingest.shed(),

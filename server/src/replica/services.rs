@@ -25,6 +25,7 @@ use unum_service::live::LiveQueries;
 use unum_service::maintenance::{defrag, health, liveness, narrowing, node_gc, past_gc, table_gc, upload_gc};
 use unum_service::mutation::replica_settings::LocalReplica;
 use unum_service::node_config::ConfigService;
+use unum_service::presence::PresenceService;
 use unum_service::query::{QueryService, Threads};
 use unum_service::query_registry::QueryRegistry;
 use unum_service::{pace, rollout, rules};
@@ -93,6 +94,8 @@ impl Context<'_> {
         let upgrades = UpgradeService::new(group.clone(), audit.clone());
         let config = ConfigService::new(group.clone());
         tasks.spawn("isolation", config.isolation.clone().run(group.clone()));
+        let presence = PresenceService::new(group.clone());
+        tasks.spawn("presence", presence.clone().run());
         let revocations = Revocations::of(group.clone());
         tasks.spawn("revocations", revocations.clone().run());
         let services = Services {
@@ -109,6 +112,7 @@ impl Context<'_> {
             ),
             history,
             config,
+            presence,
             log_ins: LogInService::new(group.clone(), audit.clone(), options.certificates.clone()),
             enrolments: Arc::new(EnrolmentService::new(group.clone(), audit, options.certificates.clone())),
             revocations,

@@ -39,9 +39,10 @@ cannot collect is NULL. The *serving replica* is the replica that runs the query
 
 ## Pushed tables
 
-Each pushed table `T` can be queried under two names:
+Each pushed table `T` can be queried under three names:
 
-- `cluster_T` contains the rows from all nodes.
+- `cluster_T` contains the rows from all running nodes.
+- `last_known.T` also has those of [nodes that no longer run](SQL.md#nodes-that-no-longer-run).
 - `T` contains only the rows pushed by the serving replica. If only other nodes have pushed the table, `T` is empty and the
   query returns a warning.
 
@@ -51,10 +52,11 @@ Each pushed table `T` can be queried under two names:
 |---|---|---|
 | node_type | TEXT | Type of the node that pushed the row |
 | node_id | TEXT | ID of the node that pushed the row |
-| status | TEXT | Status of the node: up, stale or down. Also stale if only this table [cannot be collected](SOURCES.md#source-health). |
+| status | TEXT | Status of the node: up, stale, stopped or down. Also stale if only this table [cannot be collected](SOURCES.md#source-health). |
 | collected_at | TIMESTAMP | Time at which the node last collected the row (node clock) |
 | received_at | TIMESTAMP | Time at which the leader last received the row (leader clock); may lag by a few seconds for unchanged rows |
 | revision | BIGINT UNSIGNED | Revision at which the row became visible |
+| node_status | TEXT | Status of the node. Added only if `T` has its own `status`. |
 
 `cluster_node_infos` and `cluster_node_info` are two names for the same table.
 

@@ -34,6 +34,8 @@ pub(super) struct Common {
     pub file_problem: FileProblem,
     /// The tasks that publish cluster nodes. Shutdown waits for them to release their leases.
     pub clusters: TaskTracker,
+    /// An error that ends the agent, so that its service manager restarts it.
+    pub fatal_errors: mpsc::UnboundedSender<Error>,
 }
 
 /// Publishes a monitored cluster's shared tables under the cluster's name while the source's member is its leader. Then

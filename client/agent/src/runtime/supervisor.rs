@@ -66,6 +66,7 @@ pub async fn run(
     state_answers(program, state_dir.as_deref()).await?;
     let (host, reads_host) = node_info::host(program, interval());
     let reads_host = tokio::spawn(reads_host);
+    let (fatal_errors, mut fatal) = mpsc::unbounded_channel();
     let common = Common {
         client,
         program: program.clone(),
@@ -77,6 +78,7 @@ pub async fn run(
         host,
         file_problem,
         clusters: TaskTracker::new(),
+        fatal_errors,
     };
     log_warnings(&file);
     let mut nodes = BTreeMap::new();
@@ -87,9 +89,10 @@ pub async fn run(
     let mut ticks = tokio::time::interval(WATCH_INTERVAL);
     // Why the contents that were last read are not in effect.
     let mut rejection: Option<String> = None;
-    loop {
+    let ended = loop {
         let is_asked = tokio::select! {
-            _ = &mut end => break,
+            _ = &mut end => break Ok(()),
+            Some(error) = fatal.recv() => break Err(error),
             () = hangups.next() => true,
             _ = ticks.tick() => false,
         };
@@ -138,7 +141,7 @@ pub async fn run(
             tracing::info!("received SIGHUP; reloading");
             nodes.values().for_each(|node: &Running| node.again.ask());
         }
-    }
+    };
     tracing::info!("agent stopping");
     nodes.values().for_each(|node| node.end.cancel());
     for (_, node) in nodes {
@@ -148,7 +151,7 @@ pub async fn run(
     common.clusters.close();
     common.clusters.wait().await;
     reads_host.abort();
-    Ok(())
+    ended
 }
 
 fn log_warnings(file: &File) {
@@ -223,6 +226,11 @@ async fn keep_running(
             Ok(node) => node.run_or_retire(end.cancelled(), &retired).await,
             Err(error) => Err(error),
         };
+        if let Err(error @ Error::OtherCluster(_)) = ended {
+            // All nodes share the client. The receiver is gone only if the agent is stopping anyway.
+            let _ = common.fatal_errors.send(error);
+            return;
+        }
         if let Err(error) = ended {
             tracing::error!(node = %format!("{}/{}", spec.node_type, spec.id), %error, again_in = ?RESTART_PAUSE, "cannot publish node; retrying");
             tokio::select! {

@@ -24,7 +24,7 @@ const NODES: Layout = Layout {
 const OUTAGES: Layout = Layout {
     id: "outages",
     title: "Nodes that were not up",
-    note: "A node is stale or down if its agent stopped pushing or cannot read its database. The latest outage is first.",
+    note: "A node is stale or down if its agent stopped pushing or cannot read its database, and stopped after its program's clean exit. The latest outage is first.",
     columns: &[
         Column::new("node", "Node", Node),
         Column::new("worst_status", "Status", Text),
@@ -73,7 +73,7 @@ GROUP BY node_type ORDER BY node_count DESC, node_type"
         "SELECT CONCAT(node_type, '/', id) AS node, MIN(status) AS worst_status, COUNT(*) AS samples,
   MIN(sampled_at) AS since, MAX(sampled_at) AS seen_at, MIN(sample_id) AS onset_sample, MAX(sample_id) AS last_sample,
   COUNT(*) OVER () AS affected
-FROM history.nodes WHERE {range} AND {by_id} AND status IN ('stale', 'down')
+FROM history.nodes WHERE {range} AND {by_id} AND status IN ('stale', 'stopped', 'down')
 GROUP BY node_type, id ORDER BY since DESC, node"
     );
     let sources = |range: &Range, leaders: &Leaders| {

@@ -55,6 +55,14 @@ impl Client {
         Ok(self.send_statement(sql, Vec::new(), SqlSession::default()).await?.into())
     }
 
+    /// Like `query_aside`, but all tables include the nodes that no longer run.
+    #[doc(hidden)]
+    pub async fn query_last_known(&self, sql: &str) -> Result<QueryResult, Error> {
+        let mut session = SqlSession::default();
+        session.variables.insert("last_known".to_owned(), "1".to_owned());
+        Ok(self.send_statement(sql, Vec::new(), session).await?.into())
+    }
+
     /// Runs a statement in a new read-only session. A SELECT without a LIMIT returns at most `rows_max` rows.
     #[doc(hidden)]
     pub async fn query_read_only(&self, sql: &str, values: Vec<Value>, rows_max: usize) -> Result<QueryResult, Error> {

@@ -113,7 +113,7 @@ impl<T: Send + Sync + 'static> Follower<T> {
         latest.error.clone().or_else(|| self.latest.has_changed().is_err().then(pending::stopped))
     }
 
-    /// Waits until there is a result.
+    /// Waits until there is a result. After 3 seconds without a quorum, that is one which is not current.
     pub fn wait_for_result(&self, timeout: Duration) -> PendingResult<T> {
         PendingResult::spawn(&self.runtime, self.clone().wait_until(timeout, |_| true))
     }

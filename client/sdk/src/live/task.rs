@@ -1,13 +1,15 @@
 //! The background half of a follower: reads batches continuously, fails over, and retries without end.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep_until};
-use unum_proto::model::{Query, Value};
+use tokio::time::{Instant, sleep, sleep_until};
+use unum_proto::model::{DiagnosticCode, Query, Value};
+use unum_proto::wire::FollowReply;
 
 use super::copy::{Applied, ResultCopy};
 use super::result::{Latest, LiveResult};
@@ -23,6 +25,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The shortest pause after a failure. A replica that fails ends all its streams at once.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
+
+/// How long a new follower waits for a current result before it asks for a stale one. It outlasts an election.
+const STALE_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(super) struct Task {
@@ -49,9 +54,13 @@ impl Task {
     }
 
     fn of_query(client: &Client, query: Query) -> Self {
+        Self::at(&client.endpoints, client.session.clone(), query)
+    }
+
+    fn at(endpoints: &Endpoints, session: Session, query: Query) -> Self {
         Self {
-            endpoints: client.endpoints.for_follower(),
-            session: client.session.clone(),
+            endpoints: endpoints.for_follower(),
+            session,
             query,
             copy: ResultCopy::default(),
             stream: None,
@@ -74,15 +83,21 @@ impl Task {
         confirmation: &Notify,
     ) {
         loop {
-            tokio::select! {
-                () = self.follow(latest, confirmation) => {}
-                Ok(()) = clients.changed() => {}
-            }
-            self = Self::of_query(&clients.borrow_and_update(), self.query);
+            let (endpoints, query) = (self.endpoints.for_follower(), self.query.clone());
+            self = tokio::select! {
+                next = self.follow(latest, confirmation) => Self::at(&next, Session::default(), self.query),
+                Ok(()) = clients.changed() => Self::of_query(&clients.borrow_and_update(), self.query),
+                never = start_stale(endpoints, query, latest) => match never {},
+            };
         }
     }
 
-    async fn follow<T: DeserializeOwned>(&mut self, latest: &watch::Sender<Latest<T>>, confirmation: &Notify) {
+    /// Returns new endpoints once the present ones serve another cluster, as after a restore.
+    async fn follow<T: DeserializeOwned>(
+        &mut self,
+        latest: &watch::Sender<Latest<T>>,
+        confirmation: &Notify,
+    ) -> Endpoints {
         let mut failures = Backoff::up_to(PAUSE_MAX);
         // The first batch is a snapshot, and replaces this.
         let mut rows: Result<Arc<[T]>, Error> = Ok(Arc::from([]));
@@ -98,8 +113,12 @@ impl Task {
                 }
                 Err(error) => {
                     self.stream = None;
+                    let has_moved = matches!(error, Error::OtherCluster(_));
                     publish(latest, Err(error));
                     sleep_until(failures.fail(Instant::now(), Instant::now(), PAUSE_MIN)).await;
+                    if has_moved && let Some(next) = self.endpoints.for_next_cluster() {
+                        return next;
+                    }
                 }
             }
         }
@@ -137,6 +156,39 @@ impl Task {
             self.copy.apply(reply)
         })
     }
+}
+
+/// Gives a follower that has no result one that is not current, while the cluster has no quorum.
+async fn start_stale<T: DeserializeOwned>(
+    endpoints: Endpoints,
+    query: Query,
+    latest: &watch::Sender<Latest<T>>,
+) -> Infallible {
+    loop {
+        sleep(STALE_AFTER).await;
+        if latest.borrow().result.is_some() {
+            drop((endpoints, query));
+            return std::future::pending().await;
+        }
+
+        let mut copy = ResultCopy::default();
+        let read = read_stale(&endpoints, &query).await.and_then(|reply| Ok(copy.apply(reply)?.with(copy.decode()?)));
+        match read {
+            Ok(result) if latest.borrow().result.is_none() => {
+                let last = "the cluster has no quorum, so these rows may be of any age".to_owned();
+                let error = Error::Deadline { timeout: STALE_AFTER, last, cause: DiagnosticCode::Unavailable };
+                latest.send_replace(Latest { result: Some(result), error: Some(error) });
+            }
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "cannot read a stale result"),
+        }
+    }
+}
+
+fn read_stale<'a>(endpoints: &'a Endpoints, query: &'a Query) -> BoxFuture<'a, Result<FollowReply, Error>> {
+    let attempt =
+        move |endpoint, time| async move { LiveStream::open_stale(endpoint, query, time).await?.next().await };
+    Box::pin(retry::over_endpoints(endpoints, STALE_AFTER, Repeat::Read, attempt))
 }
 
 fn publish<T>(latest: &watch::Sender<Latest<T>>, outcome: Result<LiveResult<T>, Error>) {

@@ -139,6 +139,15 @@ impl Ingest for Replica {
     async fn release(&self, _: Request<wire::ReleaseRequest>) -> Result<Response<wire::ReleaseReply>, Status> {
         Ok(Response::new(wire::ReleaseReply::default()))
     }
+
+    type PresenceStream = BoxStream<'static, Result<wire::PresenceReply, Status>>;
+
+    async fn presence(
+        &self,
+        _: Request<Streaming<wire::PresenceRequest>>,
+    ) -> Result<Response<Self::PresenceStream>, Status> {
+        Err(Status::unimplemented("as in release 0.5.0"))
+    }
 }
 
 #[tonic::async_trait]

@@ -15,6 +15,7 @@ mod failover_tests;
 mod instance;
 mod parts;
 mod precomputed;
+mod presence;
 mod registration;
 mod send;
 mod settings;
@@ -31,13 +32,14 @@ use tokio::time::Instant;
 use unum_proto::model::{Instance, NodeDescription, Registration, TableRefusal, TableSnapshot};
 
 use self::bases::Bases;
+use self::presence::Presence;
 use self::send::Prepared;
 use crate::attempt::Time;
 use crate::backoff::Backoff;
 use crate::kill::{KillOutcome, KillServer, SessionKill};
 use crate::retry::Repeat;
 use crate::session::Session;
-use crate::transport::{self, Endpoint, Endpoints, PublishStream};
+use crate::transport::{self, Endpoint, Endpoints, LeaseEnd, PublishStream};
 use crate::{Error, retry};
 
 const LEASE_REMEDY: &str = "To replace a live publisher, call `Publisher::taking_over`. To resume at once after a \
@@ -74,6 +76,7 @@ pub struct Publisher {
     instance: OwnInstance,
     take_over: bool,
     is_urgent: bool,
+    is_single_push: bool,
     /// The last sentence of [`Error::NameHeld`].
     lease_remedy: Cow<'static, str>,
     /// Tables that the publisher cannot provide, with the reasons.
@@ -110,6 +113,7 @@ impl Publisher {
             instance: OwnInstance::of_process(),
             take_over: false,
             is_urgent: false,
+            is_single_push: false,
             lease_remedy: LEASE_REMEDY.into(),
             left_out: Vec::new(),
             epoch: None,
@@ -158,6 +162,13 @@ impl Publisher {
     #[must_use]
     pub fn without_backoff(self) -> Self {
         Self { backoff: Backoff::interactive(), ..self }
+    }
+
+    /// Marks the node as that of a single push, if that push takes several messages.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_single_push(self) -> Self {
+        Self { is_single_push: true, ..self }
     }
 
     /// Makes [`Publisher::pace`] return 1.
@@ -315,7 +326,26 @@ impl Publisher {
     /// # Errors
     /// If no replica confirms the release in time. The lease then expires with the node's TTL.
     pub async fn release(&mut self) -> Result<bool, Error> {
-        self.end_lease(false).await
+        self.end_lease(LeaseEnd::Release).await
+    }
+
+    /// Like [`Publisher::release`], for a process that is ending. Its node turns `stopped`.
+    #[doc(hidden)]
+    pub async fn stop(&mut self) -> Result<bool, Error> {
+        self.end_lease(LeaseEnd::Stop).await
+    }
+
+    /// Holds the current lease's presence stream until the returned future is dropped. If the cluster may have taken
+    /// the process for dead, it calls `request_push`.
+    #[doc(hidden)]
+    pub fn hold_presence<F: Fn() + Send + Sync>(&self, request_push: F) -> impl Future<Output = ()> + Send + use<F> {
+        let (endpoints, node, pushes) = (self.endpoints.clone(), self.node.key.clone(), self.contact.subscribe());
+        let presence = self.epoch.map(|epoch| Presence::new(endpoints, node, epoch, pushes));
+        async move {
+            if let Some(presence) = presence {
+                presence.hold(request_push).await;
+            }
+        }
     }
 
     /// Releases the lease and removes the node with its rows, like `DROP NODE`, so that its absence raises no alert.
@@ -327,14 +357,14 @@ impl Publisher {
     /// # Errors
     /// If no replica confirms the removal in time. The node may then remain, and go down.
     pub async fn remove_node(&mut self) -> Result<bool, Error> {
-        self.end_lease(true).await
+        self.end_lease(LeaseEnd::Remove).await
     }
 
-    async fn end_lease(&mut self, remove: bool) -> Result<bool, Error> {
+    async fn end_lease(&mut self, end: LeaseEnd) -> Result<bool, Error> {
         let Some(epoch) = self.epoch.take() else { return Ok(false) };
         let node = &self.node.key;
         let attempt = |endpoint: Endpoint, time: Time| async move {
-            transport::release(&endpoint, node, epoch, remove, time.share).await
+            transport::release(&endpoint, node, epoch, end, time.share).await
         };
         // Releasing an epoch again has no effect, so it is retried like a read.
         retry::over_endpoints(&self.endpoints, self.timeout, Repeat::Read, attempt).await

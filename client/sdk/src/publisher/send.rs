@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
-use unum_proto::model::{DeltaPush, Push, PushOutcome, TableName, TableRefusal, TableSnapshot};
+use unum_proto::model::{DeltaPush, NodeDescription, Push, PushOutcome, TableName, TableRefusal, TableSnapshot};
 
 use super::bases::{Fallback, Plan};
 use super::{Ack, Publisher, parts};
@@ -87,6 +87,9 @@ impl Publisher {
         whole: bool,
     ) -> Result<Push, Error> {
         self.sequence += 1;
+        if self.is_single_push && self.sequence > 1 {
+            self.set_label(NodeDescription::SINGLE_PUSH_LABEL, "true".to_owned());
+        }
         let push = if whole {
             Push { whole, ..Push::new(self.node.clone(), epoch, self.sequence, tables)? }
         } else {

@@ -2,16 +2,19 @@
 //!
 //! Apart from failure probes, the SDK opens all its sockets here.
 
-use std::sync::Arc;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tokio::net::TcpStream;
 use tonic::transport::{Channel, Uri};
 use unum_proto::model::ClusterId;
 use unum_proto::net::connector;
 use unum_proto::net::connector::Secured;
 use unum_proto::pki::tls::Certificates;
 
+use super::channel::lock;
 use super::login::LogIn;
 use super::option_names::OptionNames;
 use super::status::connect_failure;
@@ -58,6 +61,9 @@ impl Keepalive {
     }
 }
 
+/// The address of a channel's latest socket.
+pub(super) type LocalAddress = Arc<Mutex<Option<SocketAddr>>>;
+
 /// The settings with which a client opens connections.
 #[derive(Debug, Clone)]
 pub(crate) struct Dialer {
@@ -69,6 +75,8 @@ pub(crate) struct Dialer {
     /// The only cluster to use, if the caller specified one.
     pub(crate) cluster_id: Option<ClusterId>,
     pub(crate) option_names: &'static OptionNames,
+    /// Sees each new socket.
+    pub(crate) on_socket: fn(&TcpStream),
 }
 
 impl Default for Dialer {
@@ -79,6 +87,7 @@ impl Default for Dialer {
             log_in: None,
             cluster_id: None,
             option_names: OptionNames::OF_COMMAND,
+            on_socket: |_| {},
         }
     }
 }
@@ -86,7 +95,13 @@ impl Default for Dialer {
 impl Dialer {
     /// Creates a channel that connects on first use and reconnects after a failure. While `is_patient` is set, it waits
     /// longer for TLS handshakes.
-    pub(super) fn channel(&self, uri: Uri, keepalive: Keepalive, is_patient: Arc<AtomicBool>) -> Channel {
+    pub(super) fn channel(
+        &self,
+        uri: Uri,
+        keepalive: Keepalive,
+        is_patient: Arc<AtomicBool>,
+        local_address: LocalAddress,
+    ) -> Channel {
         let endpoint = tonic::transport::Endpoint::from(uri)
             .max_frame_size(FRAME_BYTES_MAX)
             .http2_keep_alive_interval(keepalive.interval)
@@ -94,9 +109,13 @@ impl Dialer {
             .keep_alive_while_idle(false);
         let secured = self.certificates.clone().map(|certificates| Secured { certificates, to: None });
         let timeout = self.connect_timeout;
-        let handshake_timeout =
-            move || if is_patient.load(Ordering::Relaxed) { timeout.max(PATIENT_HANDSHAKE_TIMEOUT) } else { timeout };
-        connector::connect_lazy_with_handshake(&endpoint, timeout, handshake_timeout, secured)
+        let on_socket = self.on_socket;
+        let on_connect = move |socket: &TcpStream| {
+            on_socket(socket);
+            *lock(&local_address) = socket.local_addr().ok();
+            if is_patient.load(Ordering::Relaxed) { timeout.max(PATIENT_HANDSHAKE_TIMEOUT) } else { timeout }
+        };
+        connector::connect_lazy_observed(&endpoint, timeout, on_connect, secured)
     }
 
     /// Checks that `addr` (`host:port`) accepts a TCP connection.
@@ -104,7 +123,7 @@ impl Dialer {
         let connect = async {
             let found = tokio::net::lookup_host(addr).await.map_err(|error| format!("{error}; check the host name"))?;
             let found: Vec<_> = found.collect();
-            tokio::net::TcpStream::connect(&found[..])
+            TcpStream::connect(&found[..])
                 .await
                 .map(drop)
                 .map_err(|error| connect_failure(addr, &error, self.option_names))

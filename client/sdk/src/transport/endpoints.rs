@@ -18,7 +18,7 @@ use unum_proto::model::{Address, NodeDescription};
 use unum_proto::pki::tls::Certificates;
 
 use super::channel::{Channel, PinnedCluster, SeenCluster, lock};
-use super::dialer::{Dialer, Keepalive};
+use super::dialer::{Dialer, Keepalive, LocalAddress};
 use super::option_names::OptionNames;
 use super::shared_pushes::SharedPushes;
 use crate::Error;
@@ -41,6 +41,7 @@ pub(crate) struct Connection {
     #[cfg(feature = "full")]
     pub(crate) lookups: super::lookups::Lookups,
     pub(super) pushes: SharedPushes,
+    pub(super) local_address: LocalAddress,
     pub(super) option_names: &'static OptionNames,
 }
 
@@ -152,6 +153,15 @@ impl Endpoints {
         Ok(Self { pool: Arc::new(pool), cursor, _slot: None, vouches: true })
     }
 
+    /// The configured endpoints, for whichever cluster they serve now. `None` if the caller has named the cluster.
+    pub(crate) fn for_next_cluster(&self) -> Option<Self> {
+        let Pool { dialer, configured, .. } = &*self.pool;
+        if dialer.cluster_id.is_some() {
+            return None;
+        }
+        Self::parse(configured.iter().map(Address::to_string).collect(), dialer).ok()
+    }
+
     /// Creates the endpoints for one publisher. A hash of the first publisher's name selects the first group's
     /// endpoint, which spreads a fleet across the replicas. Further groups take the following ones.
     pub(crate) fn for_publisher(&self, node: &NodeDescription) -> Self {
@@ -260,7 +270,13 @@ impl Endpoints {
         }
         let Pool { dialer, known, runtime, is_patient, .. } = &*self.pool;
         let _runtime = runtime.enter();
-        let channel = dialer.channel(replica.uri.clone(), self.cursor.keepalive, Arc::clone(is_patient));
+        let local_address = LocalAddress::default();
+        let channel = dialer.channel(
+            replica.uri.clone(),
+            self.cursor.keepalive,
+            Arc::clone(is_patient),
+            Arc::clone(&local_address),
+        );
         let endpoint = Arc::new(Connection {
             addr: replica.addr.clone(),
             channel: Channel::new(channel, known.clone(), Arc::clone(&replica.seen), dialer.log_in.clone()),
@@ -269,6 +285,7 @@ impl Endpoints {
             #[cfg(feature = "full")]
             lookups: Default::default(),
             pushes: SharedPushes::on(runtime.clone()),
+            local_address,
             option_names: dialer.option_names,
         });
         connections.push(Arc::downgrade(&endpoint));

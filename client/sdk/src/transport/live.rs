@@ -33,7 +33,18 @@ impl LiveStream {
         resume_token: &str,
         time: Time,
     ) -> Result<Self, Attempt> {
-        let request = FollowRequest { query: Some(query.into()), resume_token: resume_token.to_owned() };
+        let request =
+            FollowRequest { query: Some(query.into()), resume_token: resume_token.to_owned(), only_stale: false };
+        Self::request(endpoint, query, request, time).await
+    }
+
+    /// Opens a stream with one batch, which a replica without a quorum reads from its own state.
+    pub(crate) async fn open_stale(endpoint: Endpoint, query: &Query, time: Time) -> Result<Self, Attempt> {
+        let request = FollowRequest { query: Some(query.into()), resume_token: String::new(), only_stale: true };
+        Self::request(endpoint, query, request, time).await
+    }
+
+    async fn request(endpoint: Endpoint, query: &Query, request: FollowRequest, time: Time) -> Result<Self, Attempt> {
         let mut client = LiveQueryClient::new(endpoint.channel.clone()).max_decoding_message_size(BATCH_BYTES_MAX);
         match timeout(time.share, client.follow(request)).await {
             Ok(Ok(replies)) => {

@@ -26,6 +26,7 @@ mod lookups;
 mod maintenance;
 mod node_stream;
 mod option_names;
+mod presence;
 mod publish;
 #[cfg(feature = "full")]
 mod query;
@@ -48,7 +49,7 @@ pub(crate) use access::{SigningRequest, certificate, token, token_request};
 pub(crate) use admin::{change, member_endpoints, status};
 pub(crate) use config::{ConfigContext, ConfigWatch, read_settings, report_config};
 pub(crate) use dialer::Dialer;
-pub(crate) use endpoints::{Endpoint, Endpoints};
+pub(crate) use endpoints::{Connection, Endpoint, Endpoints};
 #[cfg(feature = "full")]
 pub(crate) use export::{ExportStream, export_block, list_blocks};
 pub(crate) use kill::report_kill;
@@ -58,7 +59,8 @@ pub(crate) use login::LogIn;
 pub(crate) use maintenance::{backup, finalize_upgrade, init, upgrade_status};
 pub(crate) use node_stream::{NodeMessage, NodeStream};
 pub use option_names::OptionNames;
-pub(crate) use publish::{PublishStream, register, release};
+pub(crate) use presence::{PresenceEnd, PresenceStream};
+pub(crate) use publish::{LeaseEnd, PublishStream, register, release};
 #[cfg(feature = "full")]
 pub(crate) use query::execute;
 #[cfg(feature = "full")]

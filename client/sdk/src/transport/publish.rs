@@ -40,16 +40,25 @@ pub(crate) async fn register(
     reply.into_registered().map_err(|invalid| Attempt::Final(Error::Protocol(invalid.to_string())))
 }
 
-/// Releases the lease and returns whether `epoch` still held it. With `remove`, returns whether the node is removed.
+/// What becomes of a node whose lease is released.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LeaseEnd {
+    Release,
+    Stop,
+    Remove,
+}
+
+/// Releases the lease and returns whether `epoch` still held it. With `Remove`, returns whether the node is removed.
 pub(crate) async fn release(
     endpoint: &Endpoint,
     node: &NodeKey,
     epoch: u64,
-    remove: bool,
+    end: LeaseEnd,
     time: Duration,
 ) -> Result<bool, Attempt> {
     let mut client = client(&endpoint.channel);
-    let request = wire::ReleaseRequest { node: Some(node.into()), epoch, remove };
+    let (remove, stopped) = (end == LeaseEnd::Remove, end == LeaseEnd::Stop);
+    let request = wire::ReleaseRequest { node: Some(node.into()), epoch, remove, stopped };
     let reply = answered(endpoint, time, client.release(request)).await?;
     Ok(if remove { reply.removed } else { reply.released })
 }

@@ -53,7 +53,7 @@ pub(crate) struct PushArgs {
     /// Print the detected format, the column types and the first rows, without contacting the cluster.
     #[arg(long, conflicts_with = "watch")]
     dry_run: bool,
-    /// Time without a push after which the node is marked stale. Its rows remain until `unum node remove`. Default for a new node: one day, or 10s with --watch.
+    /// Time without a push after which the node is marked stale. With --watch, its rows leave results after three times as long. Default for a new node: one day, or 10s with --watch.
     #[arg(long, value_parser = humantime::parse_duration)]
     ttl: Option<Duration>,
     /// Keep running and push again whenever the file changes.
@@ -111,7 +111,7 @@ pub(crate) async fn run(args: PushArgs, program: &Program) -> Result<(), Error> 
     let ttl = Duration::from_millis(node.ttl_ms.into());
     let mut publisher = identity.publisher(&client, Kind::Push, node)?;
     if !watch {
-        publisher = publisher.without_backoff();
+        publisher = publisher.without_backoff().for_single_push();
         let count = row_count(&rows);
         let pushed = publisher.push_whole(rows).await;
         release(&mut publisher).await;

@@ -82,6 +82,7 @@ impl State {
             | Command::Release { .. }
             | Command::IdentifyPublisher { .. }
             | Command::RemoveOwnNode { .. }
+            | Command::StepPresence { .. }
             | Command::Batch { .. }
             | Command::Sweep { .. }
             | Command::Abandon { .. }

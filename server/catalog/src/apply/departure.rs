@@ -14,15 +14,23 @@ impl Transition<'_> {
         let Some(node) = self.state.nodes.get(&silence.node) else { return false };
         let since = (node.epoch, node.sequence) == (silence.epoch, silence.sequence);
         // This command can neither remove a node nor mark it as up.
-        let is_silence = matches!(silence.status, NodeStatus::Stale | NodeStatus::Down);
+        let is_silence = match silence.status {
+            NodeStatus::Stale => node.status != NodeStatus::Stopped,
+            status => status == NodeStatus::Down,
+        };
         if !since || !is_silence || node.status == NodeStatus::Removed || node.status == silence.status {
             return false;
         }
-        let node = Node { status: silence.status, status_since_us: self.at_us, ..Node::clone(node) };
-        self.invalidate_columns(&silence.node);
-        self.put_node(node);
-        self.abandon_all(|node, _| *node == silence.node);
+        self.set_status(&silence.node, silence.status);
         true
+    }
+
+    /// Gives an existing node a status other than up.
+    pub(super) fn set_status(&mut self, key: &NodeKey, status: NodeStatus) {
+        let node = Node { status, status_since_us: self.at_us, ..Node::clone(&self.state.nodes[key]) };
+        self.invalidate_columns(key);
+        self.put_node(node);
+        self.abandon_all(|node, _| node == key);
     }
 
     /// Removes the node named by `id` or `type/id`. Returns whether it existed.
@@ -46,11 +54,7 @@ impl Transition<'_> {
     /// Removes a node that has stopped pushing, unless it is back.
     pub(crate) fn remove_abandoned(&mut self, node: &NodeEpoch) -> Result<(), String> {
         let (key, epoch) = past::parse(node).ok_or("invalid node name")?;
-        let is_silent = self
-            .state
-            .nodes
-            .get(&key)
-            .is_some_and(|node| node.epoch == epoch && matches!(node.status, NodeStatus::Stale | NodeStatus::Down));
+        let is_silent = self.state.nodes.get(&key).is_some_and(|node| node.epoch == epoch && node.status.is_silent());
         if !is_silent {
             return Err(format!("node {key} has pushed again, or was removed"));
         }

@@ -7,6 +7,7 @@
 //!
 //! - `push`: applies a push atomically and at most once. `delta` computes the rows that a push sends as changes.
 //! - `registration`: grants and releases a publisher's lease on a node name.
+//! - `presence`: records that a lease's process runs, is presumed dead or has stopped.
 //! - `departure`: marks nodes as down, removes them and garbage-collects them.
 //! - `change`: applies a statement's change once for each of the `change_keys`.
 //! - `authorize`: checks the privileges of a command's author.
@@ -23,6 +24,7 @@ mod departure;
 pub(crate) mod event;
 pub(crate) mod level;
 pub mod past;
+mod presence;
 mod push;
 mod registration;
 
@@ -110,6 +112,9 @@ impl State {
             Command::Register { registration, .. } => Outcome::Registered(transition.register(registration)),
             Command::Release { node, epoch, .. } => Outcome::Released(transition.release(&node, epoch)),
             Command::RemoveOwnNode { node, epoch, .. } => Outcome::Released(transition.remove_own_node(node, epoch)),
+            Command::StepPresence { node, epoch, step, .. } => {
+                Outcome::Released(transition.step_presence(&node, epoch, step))
+            }
             Command::IdentifyPublisher { step, .. } => Outcome::Changed(Ok(transition.identify_publisher(step))),
             Command::Sweep { places, before_us, .. } => Outcome::Swept { gone: transition.sweep(&places, before_us) },
             Command::Reap { nodes, before_us, .. } => Outcome::Swept { gone: transition.reap(&nodes, before_us) },

@@ -67,16 +67,17 @@ impl Transition<'_> {
             taken.iter().any(|(table, _)| table.schema.name == *name && table.placement.added.is_some())
         };
         let produced = self.state.produced_tables(updated.clone(), is_appended);
+        let status = self.state.status_after_push(&key, push.epoch);
         let mut node = Node {
             description: push.node,
-            status: NodeStatus::Up,
+            status,
             epoch: push.epoch,
             sequence: push.sequence,
             content_hash,
             received_at_us: self.at_us,
             revision: self.state.revision,
             status_since_us: match &known {
-                Some(known) if known.status == NodeStatus::Up => known.status_since_us,
+                Some(known) if known.status == status => known.status_since_us,
                 _ => self.at_us,
             },
             refused: push.refused,

@@ -23,6 +23,7 @@ impl Command {
                 | Self::IdentifyPublisher { .. }
                 | Self::Release { .. }
                 | Self::RemoveOwnNode { .. }
+                | Self::StepPresence { .. }
                 | Self::StepKill { .. }
         )
     }

@@ -232,10 +232,16 @@ impl Command {
                 let removal = stored::RemoveOwnNode { node_type, node_id, epoch: *epoch };
                 (version_of(FeatureLevel::V4), Kind::RemoveOwnNode(removal))
             }
+            Self::StepPresence { node, epoch, step, .. } => {
+                let (node_type, node_id) = (node.node_type.to_string(), node.id.to_string());
+                let step = stored::PresenceStep { node_type, node_id, epoch: *epoch, kind: Some(*step) };
+                (version_of(FeatureLevel::V6), Kind::PresenceStep(step))
+            }
             Self::Batch { commands, .. } => {
                 let commands = commands.iter().map(|command| command.encode_at(Nesting::Batched));
-                let commands = commands.collect::<Result<_, _>>()?;
-                (version_of(FeatureLevel::V4), Kind::Batch(stored::Batch { commands }))
+                let commands = commands.collect::<Result<Vec<_>, _>>()?;
+                let level = commands.iter().map(|command| Self::level_of(command)).fold(FeatureLevel::V4, Ord::max);
+                (version_of(level), Kind::Batch(stored::Batch { commands }))
             }
             _ => return Ok(None),
         };
@@ -295,8 +301,18 @@ impl Command {
                 let node = node.map_err(|invalid| DecodeError::Malformed(invalid.to_string()))?;
                 Self::RemoveOwnNode { at_us, node, epoch: removal.epoch }
             }
+            (Some(Kind::PresenceStep(stored::PresenceStep { node_type, node_id, epoch, kind: Some(step) })), None)
+                if level >= FeatureLevel::V6 =>
+            {
+                let node = NodeKey::parse(&node_type, &node_id);
+                let node = node.map_err(|invalid| DecodeError::Malformed(invalid.to_string()))?;
+                Self::StepPresence { at_us, node, epoch, step }
+            }
             (Some(Kind::Batch(stored::Batch { commands })), None)
-                if !is_nested && level >= FeatureLevel::V4 && commands.len() <= Self::BATCHED_MAX =>
+                if !is_nested
+                    && level >= FeatureLevel::V4
+                    && commands.len() <= Self::BATCHED_MAX
+                    && commands.iter().all(|command| Self::level_of(command) <= level) =>
             {
                 let commands = commands.iter().map(|command| Self::decode_at(command, Nesting::Batched));
                 let commands = commands.collect::<Result<Vec<_>, _>>()?;

@@ -29,6 +29,7 @@ impl Command {
             Self::DetailedReports { details, .. } => of_reports(details),
             Self::StepKill { .. } | Self::DeltaPushes { .. } => FeatureLevel::V2,
             Self::IdentifyPublisher { .. } | Self::RemoveOwnNode { .. } => FeatureLevel::V4,
+            Self::StepPresence { .. } => FeatureLevel::V6,
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => FeatureLevel::new(level.get() - 1),
             // Do not extend this list.

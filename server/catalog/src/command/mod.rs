@@ -217,6 +217,16 @@ pub enum Command {
         /// The publisher's epoch.
         epoch: u64,
     },
+    /// A lease's process opens a presence stream, is presumed dead or stops.
+    #[serde(skip)]
+    StepPresence {
+        /// The leader's wall clock, microseconds since the epoch.
+        at_us: i64,
+        node: NodeKey,
+        /// The lease's epoch.
+        epoch: u64,
+        step: stored::presence_step::Kind,
+    },
     /// Commands that nodes cause, in one log entry. Each is applied or refused independently.
     #[serde(skip)]
     Batch {
@@ -242,6 +252,7 @@ impl Command {
             | Self::Register { at_us, .. }
             | Self::IdentifyPublisher { at_us, .. }
             | Self::RemoveOwnNode { at_us, .. }
+            | Self::StepPresence { at_us, .. }
             | Self::Batch { at_us, .. }
             | Self::Sweep { at_us, .. }
             | Self::Reap { at_us, .. }
@@ -266,7 +277,18 @@ pub struct LivenessChange {
     /// The sequence number of that push.
     pub sequence: u64,
     /// The new status: stale or down.
+    #[serde(deserialize_with = "CommandStatus::deserialize")]
     pub status: NodeStatus,
+}
+
+/// The statuses that every release decodes. All replicas must skip a command with another one.
+#[derive(Deserialize)]
+#[serde(remote = "NodeStatus")]
+enum CommandStatus {
+    Up,
+    Stale,
+    Down,
+    Removed,
 }
 
 /// The result of a command, returned to its proposer.
@@ -292,7 +314,7 @@ pub enum Outcome {
     Changed(Result<Changed, String>),
     /// The new lease's epoch, or why registration failed.
     Registered(Registered),
-    /// Whether the lease was released, or its node removed.
+    /// Whether the lease was released, its node removed, or a step of its presence accepted.
     Released(bool),
     /// The result of garbage collection.
     Swept {
@@ -326,6 +348,7 @@ impl Command {
             | Self::Register { at_us: at, .. }
             | Self::IdentifyPublisher { at_us: at, .. }
             | Self::RemoveOwnNode { at_us: at, .. }
+            | Self::StepPresence { at_us: at, .. }
             | Self::Batch { at_us: at, .. }
             | Self::Sweep { at_us: at, .. }
             | Self::Reap { at_us: at, .. }

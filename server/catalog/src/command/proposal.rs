@@ -127,6 +127,12 @@ impl Proposal<bool> {
         let command = Command::RemoveOwnNode { at_us, node: node.clone(), epoch };
         Self { command, ..Self::release(at_us, node, epoch) }
     }
+
+    /// See [`Command::StepPresence`]. Returns whether the step was accepted.
+    pub fn step_presence(at_us: i64, node: NodeKey, epoch: u64, step: stored::presence_step::Kind) -> Self {
+        let command = Command::StepPresence { at_us, node: node.clone(), epoch, step };
+        Self { command, ..Self::release(at_us, node, epoch) }
+    }
 }
 
 impl Proposal<Result<Changed, String>> {

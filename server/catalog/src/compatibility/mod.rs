@@ -14,6 +14,7 @@ mod history;
 mod holds;
 mod in_memory;
 mod pace;
+mod presence;
 mod pushes;
 mod recorder;
 mod rollouts;
@@ -103,6 +104,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         service_model::WORKLOADS,
         table_options::WORKLOADS,
         pace::WORKLOADS,
+        presence::WORKLOADS,
     ]
     .concat()
 }
@@ -169,7 +171,12 @@ fn logs_of_earlier_releases_that_hit_size_limits_replay_to_their_recorded_state_
 
 /// How many variants of an enum postcard decodes.
 fn variants<T: DeserializeOwned>() -> usize {
-    let error = serde_json::from_str::<T>("\"?\"").err().unwrap().to_string();
+    variants_in::<T>(r#""?""#)
+}
+
+/// The same for the enum whose place in `json` has an unknown variant.
+fn variants_in<T: DeserializeOwned>(json: &str) -> usize {
+    let error = serde_json::from_str::<T>(json).err().unwrap().to_string();
     assert!(error.starts_with("unknown variant"), "{error}");
     error.matches('`').count() / 2 - 1
 }
@@ -179,11 +186,11 @@ fn variants<T: DeserializeOwned>() -> usize {
 #[test]
 fn enums_in_postcard_commands_have_no_new_variants() {
     use crate::change;
-    use crate::{NodeStatus, access, settings};
+    use crate::{LivenessChange, access, settings};
     let counts = [
         ("Command", variants::<Command>()),
         ("Outcome", variants::<Outcome>()),
-        ("NodeStatus", variants::<NodeStatus>()),
+        ("NodeStatus", variants_in::<LivenessChange>(r#"{"status": "?"}"#)),
         ("CatalogChange", variants::<change::CatalogChange>()),
         ("Changed", variants::<change::Changed>()),
         ("Nodes", variants::<change::Nodes>()),

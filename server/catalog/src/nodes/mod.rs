@@ -4,6 +4,7 @@ pub(crate) mod addresses;
 pub(crate) mod fences;
 pub(crate) mod node;
 pub mod pace;
+pub(crate) mod presence;
 pub(crate) mod publisher;
 pub(crate) mod publisher_identity;
 pub(crate) mod records;

@@ -10,18 +10,28 @@ use super::refusal::is_mark;
 pub enum NodeStatus {
     /// The node has pushed within its TTL.
     Up,
-    /// The node has not pushed for one TTL.
+    /// The node has not pushed for one TTL, or its process has closed its presence stream.
     Stale,
-    /// The node has not pushed for three TTLs. Its last rows remain, with this status.
+    /// The node has not pushed for three TTLs.
     Down,
     /// An operator or its publisher removed the node and its rows. It can return only with a new epoch.
     Removed,
+    /// Its process has stopped cleanly. Only records of feature level 6 have this variant, so no release reads it.
+    Stopped,
 }
 
 /// The number of TTLs without a push after which a node is down.
 pub const TTLS_UNTIL_DOWN: u32 = 3;
 
 impl NodeStatus {
+    /// Every status. History files store positions in this list.
+    pub const ALL: [Self; 5] = [Self::Up, Self::Stale, Self::Down, Self::Removed, Self::Stopped];
+
+    /// Whether the node exists, but is not known to push.
+    pub fn is_silent(self) -> bool {
+        matches!(self, Self::Stale | Self::Stopped | Self::Down)
+    }
+
     /// The name used in SQL.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -29,6 +39,7 @@ impl NodeStatus {
             Self::Stale => "stale",
             Self::Down => "down",
             Self::Removed => "removed",
+            Self::Stopped => "stopped",
         }
     }
 }

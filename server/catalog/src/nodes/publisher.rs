@@ -53,7 +53,7 @@ impl State {
 
     /// Whether a publisher's lease is neither released nor expired.
     pub fn is_live(&self, node: &NodeKey, publisher: &Publisher, at_us: i64) -> bool {
-        if publisher.released {
+        if publisher.released || self.has_lapsed(node, publisher.epoch) {
             return false;
         }
         match self.nodes.get(node) {
@@ -96,6 +96,7 @@ impl Transition<'_> {
     pub(crate) fn remove_publisher(&mut self, node: &NodeKey) {
         self.state.publishers.put(node.clone(), None);
         self.forget_publisher_identity(node);
+        self.forget_presence(node);
     }
 }
 

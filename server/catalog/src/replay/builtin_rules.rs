@@ -17,6 +17,14 @@ pub fn level_of_builtin_rule(name: &str) -> FeatureLevel {
     }
 }
 
+/// The feature level at which a cluster that still has a built-in rule gets its current text.
+pub fn level_of_builtin_text(name: &str) -> FeatureLevel {
+    match name {
+        "node_down" => FeatureLevel::V6,
+        _ => level_of_builtin_rule(name),
+    }
+}
+
 impl Rules {
     /// The highest feature level whose built-in rules the cluster has received. Level 1 has none.
     pub fn builtin_level(&self) -> FeatureLevel {

@@ -20,7 +20,7 @@ mod restricted_tables;
 
 use unum_proto::model::FeatureLevel;
 
-pub use self::builtin_rules::level_of_builtin_rule;
+pub use self::builtin_rules::{level_of_builtin_rule, level_of_builtin_text};
 pub(crate) use self::config::{HeldTypeValues, index_type_value};
 pub use self::databases::Database;
 use crate::transition::Transition;
@@ -131,6 +131,8 @@ since! {
         guards_declarations,
         /// A rule can have a finding for every node of a large fleet, and its results list only the changes.
         holds_fleets_of_findings,
+        /// A new level's built-in rules replace those of the same name, unless a user has.
+        revises_builtin_rules,
     }
 }
 

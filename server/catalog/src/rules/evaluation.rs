@@ -71,8 +71,13 @@ impl Transition<'_> {
             }
             Step::AddBuiltins(BuiltinAdditions { from_level, to_level, mut rules }) => {
                 if from_level == self.state.rules.builtin_level().get() {
+                    let revises = self.state.apply_rules().revises_builtin_rules();
+                    let is_revised =
+                        |name: &str| revises && self.state.rules.rule(name).is_some_and(|old| old.is_builtin);
+                    let revised = Vec::from_iter(rules.extract_if(.., |definition| is_revised(&definition.name)));
                     rules.retain(|definition| self.state.rules.rule(&definition.name).is_none());
                     rules.truncate(RULES_MAX.saturating_sub(self.state.rules.rules.len()));
+                    rules.extend(revised);
                     self.create_rules(rules, true)?;
                     self.count(|counters| (counters.has_installed_builtins, counters.builtin_level) = (true, to_level));
                 }

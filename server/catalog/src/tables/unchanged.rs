@@ -34,6 +34,8 @@ impl State {
                     && self.refusals_of(node) == push.refused
             })
             && self.other_publisher(push).is_none()
+            // Written later, it would revive a node whose process has crashed meanwhile.
+            && self.last_stream(key, push.epoch) == 0
             && self.has_unchanged(push)
             && self.decided_by_rows(key).is_empty()
     }
@@ -82,6 +84,7 @@ mod tests {
 
     use super::*;
     use crate::change::CatalogChange;
+    use crate::tables::columnar::Rows;
     use crate::tables::columnar::chunks::whole_column;
     use crate::{Command, Outcome, StampedPush};
 
@@ -117,9 +120,12 @@ mod tests {
         use arrow::array::AsArray;
         use arrow::datatypes::{Int64Type, TimestampMicrosecondType};
         let table = &state.tables[&name.parse::<TableName>().unwrap()];
-        let value = whole_column(state, table, 0).unwrap().as_primitive::<Int64Type>().value(0);
+        let value = whole_column(state, table, 0, Rows::LastKnown).unwrap().as_primitive::<Int64Type>().value(0);
         let times = columnar::times(&table.schema).map(|position| {
-            whole_column(state, table, position).unwrap().as_primitive::<TimestampMicrosecondType>().value(0)
+            whole_column(state, table, position, Rows::LastKnown)
+                .unwrap()
+                .as_primitive::<TimestampMicrosecondType>()
+                .value(0)
         });
         [value].into_iter().chain(times).collect()
     }

@@ -21,15 +21,18 @@ pub const MYSQL: &str = "mysql";
 const PERFORMANCE_SCHEMA: &str = "performance_schema";
 /// The schema whose tables contain the rows of all history samples.
 pub const HISTORY: &str = "history";
+/// The schema whose tables also have the rows of nodes that no longer run.
+pub const LAST_KNOWN: &str = "last_known";
 /// The schema of the tables of rules and findings.
 pub const INSPECTION: &str = "inspection";
 /// The schemas of current data.
 pub const SCHEMAS: [&str; 4] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA];
 /// All schemas.
-pub const ALL_SCHEMAS: [&str; 6] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA, HISTORY, INSPECTION];
+pub const ALL_SCHEMAS: [&str; 7] =
+    [DEFAULT_SCHEMA, INFORMATION_SCHEMA, MYSQL, PERFORMANCE_SCHEMA, HISTORY, INSPECTION, LAST_KNOWN];
 /// The schemas shown in listings. `mysql` is omitted so that restoring a full dump cannot overwrite another server's
 /// users.
-pub const SHOWN_SCHEMAS: [&str; 4] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, HISTORY, INSPECTION];
+pub const SHOWN_SCHEMAS: [&str; 5] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA, HISTORY, INSPECTION, LAST_KNOWN];
 /// The members of [`SCHEMAS`] that listings show.
 pub const LISTED_SCHEMAS: [&str; 2] = [DEFAULT_SCHEMA, INFORMATION_SCHEMA];
 
@@ -58,6 +61,20 @@ pub fn listed_name(name: &str) -> &str {
 pub fn cluster_table(name: &str) -> Option<&str> {
     let name = if name == NODE_INFOS { NODE_INFO } else { name };
     name.strip_prefix(CLUSTER_PREFIX)
+}
+
+/// The pushed table whose current rows from all nodes a name selects.
+pub fn table_of_all_nodes<'a>(schema: &str, name: &'a str) -> Option<&'a str> {
+    match schema {
+        DEFAULT_SCHEMA => cluster_table(name),
+        LAST_KNOWN => cluster_table(name).or(Some(name)),
+        _ => None,
+    }
+}
+
+/// The schema that defines a schema's system tables.
+pub fn system_schema(schema: &str) -> &str {
+    if schema == LAST_KNOWN { DEFAULT_SCHEMA } else { schema }
 }
 
 /// Returns `name`, or an error if no such schema exists.

@@ -9,6 +9,7 @@
 //! A port can borrow the slots of another. A borrower evicts no other address's connection merely because it is idle.
 
 mod acceptor;
+mod peer;
 mod socket;
 
 use std::collections::{BTreeSet, HashMap};
@@ -24,6 +25,7 @@ use tokio::time::Instant;
 use unum_common::fair_share::share;
 
 pub(crate) use self::acceptor::{Accepted, Connections, taken};
+pub(crate) use self::peer::Peer;
 pub(crate) use self::socket::Connection;
 
 /// Extra slots reserved for members' addresses. Each member has several connections to every other.
@@ -316,14 +318,24 @@ pub(super) struct SlotHandle {
     number: u64,
     address: IpAddr,
     activity: Weak<Activity>,
+    pub(super) peer: Peer,
 }
 
 impl SlotHandle {
     /// Exchanges the slot for one of `other`, or returns the reason for rejection. The connection counts as idle there,
     /// and must not serve another request. The future holds the new slot until it is evicted.
     pub(super) fn move_to(&self, other: &SharedSlots) -> Result<impl Future<Output = ()> + Send + use<>, String> {
+        self.exchange(other, Evict::AnyIdle)
+    }
+
+    /// Like [`Self::move_to`], for a connection that is not worth closing another for.
+    pub(super) fn move_to_free(&self, other: &SharedSlots) -> Result<impl Future<Output = ()> + Send + use<>, String> {
+        self.exchange(other, Evict::Nobody)
+    }
+
+    fn exchange(&self, other: &SharedSlots, evict: Evict) -> Result<impl Future<Output = ()> + Send + use<>, String> {
         let slots = other.0.get().ok_or_else(|| "the replica is starting; retry".to_owned())?;
-        let slot = slots.take(self.address, Evict::AnyIdle)?;
+        let slot = slots.take(self.address, evict)?;
         self.slots.release(self.number);
         Ok(std::future::poll_fn(
             move |context| if slot.poll_evicted(context) { Poll::Ready(()) } else { Poll::Pending },

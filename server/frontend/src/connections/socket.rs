@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
-use super::{Bounds, CloseHandle, Evict, MemberAddresses, Slot, SlotHandle, Slots};
+use super::{Bounds, CloseHandle, Evict, MemberAddresses, Peer, Slot, SlotHandle, Slots};
 
 /// Timeout for a new connection's first bytes.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,6 +35,7 @@ pub(crate) struct Connection {
     /// Whether a write is blocked.
     is_full: bool,
     slot: Slot,
+    peer: Peer,
 }
 
 impl Connection {
@@ -72,7 +73,12 @@ impl Connection {
             number: *number,
             address: activity.address,
             activity: Arc::downgrade(activity),
+            peer: self.peer(),
         }
+    }
+
+    pub(crate) fn peer(&self) -> Peer {
+        self.peer.clone()
     }
 
     /// Releases the slot and returns the socket.
@@ -88,11 +94,14 @@ impl Connection {
 
     pub(super) fn new(stream: TcpStream, slot: Slot) -> Self {
         let until = Box::pin(tokio::time::sleep(FIRST_BYTES_TIMEOUT));
-        Self { stream, first: 0, until, is_full: false, slot }
+        Self { peer: Peer::at(stream.peer_addr().ok()), stream, first: 0, until, is_full: false, slot }
     }
 
     /// Applies the timeout for blocked writes.
     fn takes<T>(&mut self, written: Poll<Result<T>>, context: &mut Context<'_>) -> Poll<Result<T>> {
+        if let Poll::Ready(Err(error)) = &written {
+            self.peer.record_error(error);
+        }
         if written.is_ready() {
             self.is_full = false;
             return written;
@@ -114,6 +123,13 @@ impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<Result<()>> {
         let before = buffer.filled().len();
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
+        match &read {
+            Poll::Ready(Ok(())) if buffer.filled().len() == before && buffer.remaining() > 0 => {
+                self.peer.record_close()
+            }
+            Poll::Ready(Err(error)) => self.peer.record_error(error),
+            _ => {}
+        }
         self.slot.record_activity(buffer.filled().len() - before);
         if read.is_pending() && self.slot.poll_evicted(context) {
             return Poll::Ready(Err(Error::new(

@@ -32,7 +32,7 @@ const USERS: &[Kind] = &[Kind::User];
 
 /// The client port's methods and the kinds of caller allowed for each. The services themselves check that a node acts
 /// only as itself.
-const METHODS: [(&str, &[Kind]); 42] = [
+const METHODS: [(&str, &[Kind]); 43] = [
     ("/unum.v1.Access/CreateToken", USERS),
     ("/unum.v1.Access/Enroll", ALL),
     ("/unum.v1.Access/LogIn", USERS),
@@ -47,6 +47,7 @@ const METHODS: [(&str, &[Kind]); 42] = [
     ("/unum.v1.Founding/Init", USERS),
     ("/unum.v1.HistoryExport/ExportBlock", USERS),
     ("/unum.v1.HistoryExport/ListBlocks", USERS),
+    ("/unum.v1.Ingest/Presence", ALL),
     ("/unum.v1.Ingest/Publish", ALL),
     ("/unum.v1.Ingest/Register", ALL),
     ("/unum.v1.Ingest/Release", ALL),

@@ -1,8 +1,8 @@
-//! The `unum.v1.Ingest` and `Tables` services: pushes, and publisher registration and release.
+//! The `unum.v1.Ingest` and `Tables` services: pushes, and the leases and presence of publishers.
 
 use std::sync::Arc;
 
-use futures::StreamExt;
+use futures::{StreamExt, stream};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
@@ -13,6 +13,7 @@ use super::authorization::principal;
 use super::push_pipeline::{self, Received};
 use super::service::{ResponseStream, service};
 use super::status::{from_propose, of_stream};
+use crate::connections::Peer;
 use crate::overload::{self, Overload};
 use crate::publishing::Publishing;
 
@@ -31,9 +32,11 @@ pub(super) struct IngestApi {
 service! {
     impl wire::ingest_server::Ingest => IngestApi;
     type PublishStream = ResponseStream<wire::PushReply>;
+    type PresenceStream = ResponseStream<wire::PresenceReply>;
     fn publish(Streaming<wire::Push>) -> ResponseStream<wire::PushReply>;
     fn register(wire::RegisterRequest) -> wire::RegisterReply;
     fn release(wire::ReleaseRequest) -> wire::ReleaseReply;
+    fn presence(Streaming<wire::PresenceRequest>) -> ResponseStream<wire::PresenceReply>;
 }
 
 service! {
@@ -110,6 +113,27 @@ impl IngestApi {
     async fn release(&self, request: Request<wire::ReleaseRequest>) -> Result<Response<wire::ReleaseReply>, Status> {
         let who = principal(&request)?;
         self.publishing.release(&who, request.into_inner()).await.map(Response::new).map_err(from_propose)
+    }
+
+    async fn presence(
+        &self,
+        request: Request<Streaming<wire::PresenceRequest>>,
+    ) -> Result<Response<ResponseStream<wire::PresenceReply>>, Status> {
+        let who = principal(&request)?;
+        let peer = request.extensions().get::<Peer>().cloned();
+        let peer = peer.ok_or_else(|| Status::internal("the request has no connection"))?;
+        let message = request.into_inner().message().await.map_err(of_stream)?;
+        let message = message.ok_or_else(|| Status::invalid_argument("the stream has no request; send one"))?;
+        let presence = self.publishing.presence(&who, message, peer).await.map_err(from_propose)?;
+
+        let (reply, stop) = (wire::PresenceReply { watched: presence.is_some() }, self.stop.clone());
+        let end = async move {
+            if let Some(_presence) = presence {
+                stop.cancelled().await;
+            }
+        };
+        let rest = stream::pending().take_until(end);
+        Ok(Response::new(Box::pin(stream::iter([Ok(reply)]).chain(rest))))
     }
 }
 

@@ -69,8 +69,13 @@ impl LiveQueryApi {
         &self,
         mut request: Request<wire::FollowRequest>,
     ) -> Result<Response<ResponseStream<wire::FollowReply>>, Status> {
-        let wire::FollowRequest { query, resume_token } = std::mem::take(request.get_mut());
-        self.respond(Opening::of(&request, query, &resume_token)?, &VALUES).await
+        let wire::FollowRequest { query, resume_token, only_stale } = std::mem::take(request.get_mut());
+        let opening = Opening::of(&request, query, &resume_token)?;
+        if !only_stale {
+            return self.respond(opening, &VALUES).await;
+        }
+        let follower = self.live.read_without_quorum(opening.request, &VALUES).await.map_err(from_watch)?;
+        Ok(self.response_of(follower, opening.session_token))
     }
 
     /// `encoding` must write messages of type `T`.
@@ -80,11 +85,19 @@ impl LiveQueryApi {
         encoding: &'static Encoding,
     ) -> Result<Response<ResponseStream<T>>, Status> {
         let follower = self.live.follow(request, encoding).await.map_err(from_watch)?;
+        Ok(self.response_of(follower, session_token))
+    }
+
+    fn response_of<T: Send + 'static>(
+        &self,
+        follower: Follower,
+        session_token: Option<String>,
+    ) -> Response<ResponseStream<T>> {
         let frames = Frames { follower, log_ins: self.log_ins.clone(), session_token };
         let body = Body::new(StreamBody::new(stream::try_unfold(Some(Box::new(frames)), Frames::step)));
         let mut response = Response::new(stream::empty().boxed());
         response.extensions_mut().insert(SharedBody(Arc::new(Mutex::new(body))));
-        Ok(response)
+        response
     }
 }
 

@@ -38,6 +38,7 @@ use unum_service::history::HistoryService;
 use unum_service::ingest::IngestService;
 use unum_service::live::LiveQueries;
 use unum_service::node_config::{ConfigService, KillService};
+use unum_service::presence::PresenceService;
 use unum_service::query::QueryService;
 
 use super::access::AccessApi;
@@ -96,6 +97,8 @@ pub struct Services {
     pub history: HistoryService,
     /// Handles node configuration.
     pub config: ConfigService,
+    /// Presence streams.
+    pub presence: PresenceService,
     /// Password authentication.
     pub log_ins: LogInService,
     /// Certificate enrollment and renewal.
@@ -150,8 +153,20 @@ pub async fn serve_clients(
     live: LiveQueries,
     stop: CancellationToken,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let Services { group, ingest, query, admin, upgrades, backups, history, config, log_ins, enrolments, revocations } =
-        services;
+    let Services {
+        group,
+        ingest,
+        query,
+        admin,
+        upgrades,
+        backups,
+        history,
+        config,
+        presence,
+        log_ins,
+        enrolments,
+        revocations,
+    } = services;
     let members = MemberAddresses::default();
     let accepted = connections(listener, PortRole::Clients, group.replica(), members, revocations, ingest.delays());
     let group_cluster = group.cluster_id();
@@ -160,7 +175,7 @@ pub async fn serve_clients(
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
     let collectors = CollectorsServer::new(CollectorsApi { group: group.clone(), stop: stop.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let publishing = Publishing::new(group, ingest, config);
+    let publishing = Publishing::new(group, ingest, config, presence);
     let (health, health_service) = tonic_health::server::health_reporter();
     for service in health_names() {
         health.set_service_status(service, ServingStatus::Serving).await;

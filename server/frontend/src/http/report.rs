@@ -186,7 +186,10 @@ impl Sql for LocalSql {
         let query = Query::new(sql.to_owned(), QUERY_TIMEOUT_MS);
         let mut query = query.map_err(|invalid| Failure::Failed(invalid.to_string()))?;
         query.user.clone_from(&self.user);
-        query.session.variables.insert(unum_sql::READ_ONLY.to_owned(), "1".to_owned());
+        query
+            .session
+            .variables
+            .extend([unum_sql::READ_ONLY, unum_sql::LAST_KNOWN].map(|flag| (flag.into(), "1".into())));
         self.rows(query).await.map_err(|error| {
             let message = error.to_string();
             match error {

@@ -7,12 +7,15 @@ use tokio::time::Instant;
 use unum_catalog::Proposal;
 use unum_common::clock;
 use unum_common::tunable::Tunable;
-use unum_proto::model::{NodeKey, NotRegistered, Principal, Registered, Registration};
+use unum_proto::model::{FeatureLevel, NodeKey, NotRegistered, Principal, Registered, Registration};
+use unum_proto::stored::Stop;
+use unum_proto::stored::presence_step::Kind as Step;
 use unum_raft::{Group, ProposeError};
 
 use crate::auth::principal::speaks_for;
 use crate::ingest::quota::Limits;
 use crate::mutation::catalog::check_node;
+use crate::presence;
 
 /// Timeout for a registration, including forwarding to the leader.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -21,7 +24,7 @@ const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 const BARRIER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Minimum interval between log entries for a publisher that requests a lease held by another.
-const RIVAL_PAUSE_US: i64 = 10_000_000;
+pub(crate) const RIVAL_PAUSE_US: i64 = 10_000_000;
 
 /// Serves publishers on one replica.
 #[derive(Debug, Clone)]
@@ -54,6 +57,15 @@ impl PublisherService {
     pub async fn release_as(&self, who: &Principal, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
         self.permit(who, &node).await?;
         self.release(node, epoch).await
+    }
+
+    /// Like [`Self::release_as`], for a process that is ending. From feature level 6 on, its node turns `stopped`.
+    pub async fn stop_as(&self, who: &Principal, node: NodeKey, epoch: u64) -> Result<bool, ProposeError> {
+        if self.group.state_reader().newest().level() < FeatureLevel::V6 {
+            return self.release_as(who, node, epoch).await;
+        }
+        self.permit(who, &node).await?;
+        presence::commit(&self.group, &node, epoch, Step::Stop(Stop {})).await
     }
 
     /// Authorizes a client, then removes the node unless it has a later epoch. Returns whether it is removed.

@@ -1,15 +1,18 @@
 //! A client's end of a live query: turns the versions in its mailbox into the pieces of a response body.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
+use tokio::time::Instant;
 use unum_proto::model::{ClusterId, ResultHeader};
 
 use super::encoding::{BatchEnd, Encoding, Form};
 use super::mailbox::{Mailbox, Position, Update};
 use super::version::Version;
 use super::{Error, ResumeToken};
+use crate::query;
 
 /// Dropping it ends the live query. It must not be used after an error or a cancelled call.
 #[derive(Debug)]
@@ -21,7 +24,12 @@ pub struct Follower {
     encoding: &'static Encoding,
     columns: Columns,
     sending: Option<Sending>,
+    /// The only result, if it was read without a quorum.
+    stale: Option<Arc<Version>>,
 }
+
+/// The age of a result that no read barrier has confirmed: the highest that a batch can state.
+const UNKNOWN_AGE: Duration = Duration::from_millis(u32::MAX as u64);
 
 /// The columns that a result may have.
 #[derive(Debug)]
@@ -47,7 +55,20 @@ impl Follower {
         held: Option<u128>,
         encoding: &'static Encoding,
     ) -> Self {
-        Self { mailbox, cluster, held, encoding, columns: Columns::Any, sending: None }
+        Self { mailbox, cluster, held, encoding, columns: Columns::Any, sending: None, stale: None }
+    }
+
+    /// A follower that gets one unconfirmed result, and then ends.
+    pub(super) fn of_stale(
+        version: Arc<Version>,
+        revision: u64,
+        cluster: ClusterId,
+        encoding: &'static Encoding,
+    ) -> Self {
+        let mailbox = Arc::<Mailbox>::default();
+        let position = Position { revision, confirmed_at: Instant::now() };
+        mailbox.put(Some(Ok(Update { version: Arc::clone(&version), position })));
+        Self { stale: Some(version), ..Self::new(mailbox, cluster, None, encoding) }
     }
 
     /// Makes it end if a later result has other columns than the first.
@@ -85,7 +106,7 @@ impl Follower {
         let end = BatchEnd {
             header: ResultHeader { revision, ..version.summary.header },
             row_count: version.rows.num_rows() as u32,
-            age: sending.position.confirmed_at.elapsed(),
+            age: if self.stale.is_some() { UNKNOWN_AGE } else { sending.position.confirmed_at.elapsed() },
             token: ResumeToken { cluster: self.cluster, revision, hash: version.hash },
         };
         let batch = version.batch(self.encoding, sending.form);
@@ -97,6 +118,9 @@ impl Follower {
             return Ok(piece);
         }
         self.held = Some(end.token.hash);
+        if self.stale.take().is_some() {
+            self.mailbox.put(Some(Err(query::Error::Gone.into())));
+        }
         Ok((self.encoding.finish)(&batch.start_of_last, &end).into())
     }
 }

@@ -43,8 +43,10 @@ pub use self::interval::Interval;
 use self::member::Member;
 pub use self::member::NEXT_BATCH_WITHIN;
 use self::quota::Quotas;
+use self::run::Run;
 pub use self::token::ResumeToken;
 use crate::auth::principal::Requester;
+use crate::cpu_time::CpuMeter;
 use crate::query::{self, QueryService};
 
 /// The most input that is tokenized, compared or encoded on a thread that serves requests.
@@ -110,6 +112,34 @@ impl LiveQueries {
         let follower = if interval.is_some() { follower.with_fixed_columns() } else { follower };
         self.joining.send(member).map_err(|_| query::Error::Stopping { replica: group.replica() })?;
         Ok(follower)
+    }
+
+    /// Runs a statement once on this replica's own state, for a follower that starts while there is no quorum.
+    pub async fn read_without_quorum(&self, request: Request, encoding: &'static Encoding) -> Result<Follower, Error> {
+        let Request { query, requester, .. } = request;
+        let group = self.queries.group();
+        if group.has_quorum_contact() {
+            let why = format!("replica {} has a quorum; follow the query without only_stale", group.replica());
+            return Err(unum_sql::Error::Invalid(why).into());
+        }
+        let state = group.read_stale().map_err(query::Error::from)?;
+        let (revision, listed) = (state.revision, self.queries.list_follower(&query, &requester, false));
+        let member = Member::new(query, requester, None, listed, &self.quotas)?;
+        let sql = member.query.sql.clone();
+        inline_if_small(sql.len(), move || Ok(select_digest(&sql)?)).await?;
+
+        let run = Run {
+            feed: 0,
+            query: member.query.clone(),
+            requester: member.requester.clone(),
+            owner: Arc::clone(&member.owner),
+            state,
+            previous: None,
+            cpu: CpuMeter::default(),
+            abandoned: CancellationToken::new(),
+        };
+        let version = run.execute(Arc::clone(&self.queries), Arc::clone(&self.quotas.result_bytes)).await.version?;
+        Ok(Follower::of_stale(version, revision, group.cluster_id(), encoding))
     }
 }
 

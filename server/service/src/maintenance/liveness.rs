@@ -7,11 +7,14 @@
 //!
 //! Under overload, a node's TTL is multiplied by the highest pace since its last push. After an outage, the nodes that
 //! have yet to return do not age while many others are returning.
+//!
+//! If a successor waits when a TTL ends, only the lease lapses, and the node stays up a little longer.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use tokio::time::Instant;
@@ -19,7 +22,12 @@ use unum_catalog::{Hashed, LivenessChange, Node, NodeStatus, Proposal, State, TT
 use unum_common::disk::DiskSpace;
 use unum_common::{clock, ticker};
 use unum_proto::model::NodeKey;
+use unum_proto::stored::Lapse;
+use unum_proto::stored::presence_step::Kind as Step;
 use unum_raft::Group;
+
+use crate::presence;
+use crate::presence::handover::{HANDOVER_TIME, has_successor};
 
 /// The poll interval, which bounds the delay of a status change.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -28,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_GAP_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum status changes per command. The rest wait for the next poll.
-const CHANGES_MAX: usize = 1_000;
+pub(crate) const CHANGES_MAX: usize = 1_000;
 
 /// While this many nodes per `RETURN_WINDOW` push for the first time under this leader, the others may be waiting for
 /// their connections to be admitted.
@@ -66,6 +74,10 @@ pub async fn run(group: Group, disk: DiskSpace) {
         });
         let Ok((looked, silences)) = looked.await else { return };
         watch = looked;
+        if !hand_over(&group, std::mem::take(&mut watch.handovers)).await {
+            watch = Watch::default();
+            continue;
+        }
         if silences.is_empty() {
             continue;
         }
@@ -85,6 +97,14 @@ pub async fn run(group: Group, disk: DiskSpace) {
     }
 }
 
+/// Returns whether all lapses were committed.
+async fn hand_over(group: &Group, handovers: Vec<(NodeKey, u64, Lapse)>) -> bool {
+    let lapses =
+        handovers.iter().map(|(node, epoch, lapse)| presence::commit(group, node, *epoch, Step::Lapse(*lapse)));
+    let failure = join_all(lapses).await.into_iter().find_map(Result::err);
+    failure.inspect(|error| tracing::debug!(%error, "cannot hand a lease over")).is_none()
+}
+
 /// Tracks when this leader last saw each node push. Only changed or possibly expired nodes are examined.
 #[derive(Debug, Default)]
 struct Watch {
@@ -100,6 +120,8 @@ struct Watch {
     returns: VecDeque<Instant>,
     /// The last time at which many nodes were returning.
     returning_at: Option<Instant>,
+    /// The leases that the polls have found to be expired while a successor waits, with their epochs.
+    handovers: Vec<(NodeKey, u64, Lapse)>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -110,6 +132,8 @@ struct LastPush {
     is_inherited: bool,
     /// The highest pace since the push.
     pace: f64,
+    /// If the lease was handed over, the time after the push at which the node turns stale.
+    handover_end: Option<Duration>,
     /// The time of this node's entry in [`Watch::due`], if it has one.
     due: Option<Instant>,
 }
@@ -121,6 +145,26 @@ impl LastPush {
 
     fn ttl(&self, node: &Node) -> Duration {
         Duration::from_millis(node.description.ttl_ms.into()).mul_f64(self.pace)
+    }
+
+    /// How long the node can go without pushing before its status changes, or `None` if it never would.
+    fn changes_after(&self, node: &Node) -> Option<Duration> {
+        match node.status {
+            NodeStatus::Up => Some(self.handover_end.unwrap_or(self.ttl(node))),
+            NodeStatus::Stale | NodeStatus::Stopped => Some(self.ttl(node) * TTLS_UNTIL_DOWN),
+            NodeStatus::Down | NodeStatus::Removed => None,
+        }
+    }
+
+    /// The node's status after `silent` without a push. Inactivity never improves a status.
+    fn status(&self, node: &Node, silent: Duration) -> NodeStatus {
+        if self.changes_after(node).is_none_or(|after| silent < after) {
+            node.status
+        } else if silent >= self.ttl(node) * TTLS_UNTIL_DOWN {
+            NodeStatus::Down
+        } else {
+            NodeStatus::Stale
+        }
     }
 }
 
@@ -157,7 +201,8 @@ impl Watch {
                         true => state.highest_pace_since(node.received_at_us),
                         false => self.pace.max(pace_before),
                     };
-                    let push = LastPush { push: (node.epoch, node.sequence), at: now, is_inherited, pace, due: None };
+                    let push = (node.epoch, node.sequence);
+                    let push = LastPush { push, at: now, is_inherited, pace, handover_end: None, due: None };
                     self.record_change(key, node, push);
                 }
                 DiffItem::Remove(key, _) => {
@@ -168,7 +213,7 @@ impl Watch {
             }
         }
         let mut silences = Vec::new();
-        while silences.len() < CHANGES_MAX
+        while silences.len() + self.handovers.len() < CHANGES_MAX
             && let Some((due, key)) = self.due.pop_first()
         {
             if due > now {
@@ -177,8 +222,16 @@ impl Watch {
             }
             let (Some(seen), Some(node)) = (self.seen.get_mut(&key), state.nodes.get(&key)) else { continue };
             seen.due = None;
-            let status = status(node, now - seen.ages_from(self.returning_at), seen.ttl(node));
-            if status != node.status {
+            let silent = now - seen.ages_from(self.returning_at);
+            let status = seen.status(node, silent);
+            let is_expiring = node.status == NodeStatus::Up && status != node.status && seen.handover_end.is_none();
+            if is_expiring && has_successor(state, &key, clock::now_us()) {
+                seen.handover_end = Some(silent + HANDOVER_TIME);
+                let lapse =
+                    Lapse { sequence: node.sequence, stream: state.last_stream(&key, node.epoch), hands_over: true };
+                self.handovers.push((key.clone(), node.epoch, lapse));
+                self.plan(&key, node);
+            } else if status != node.status {
                 // The node is rescheduled once this status change is applied.
                 silences.push(LivenessChange { node: key, epoch: node.epoch, sequence: node.sequence, status });
             } else {
@@ -215,7 +268,7 @@ impl Watch {
     /// Schedules a node's next check. An earlier check is kept, so an active node is examined once per TTL.
     fn plan(&mut self, key: &NodeKey, node: &Node) {
         let Some(seen) = self.seen.get_mut(key) else { return };
-        let Some(after) = changes_after(node, seen.ttl(node)) else { return };
+        let Some(after) = seen.changes_after(node) else { return };
         let due = seen.ages_from(self.returning_at) + after;
         if seen.due.is_some_and(|planned| planned <= due) {
             return;
@@ -224,24 +277,6 @@ impl Watch {
             self.due.remove(&(planned, key.clone()));
         }
         self.due.insert((due, key.clone()));
-    }
-}
-
-/// How long a node can go without pushing before its status changes, or `None` if it never would.
-fn changes_after(node: &Node, ttl: Duration) -> Option<Duration> {
-    match node.status {
-        NodeStatus::Up => Some(ttl),
-        NodeStatus::Stale => Some(ttl * TTLS_UNTIL_DOWN),
-        NodeStatus::Down | NodeStatus::Removed => None,
-    }
-}
-
-/// The node's status after `silent` without a push. Inactivity never improves a status.
-fn status(node: &Node, silent: Duration, ttl: Duration) -> NodeStatus {
-    match node.status {
-        NodeStatus::Up | NodeStatus::Stale if silent >= ttl * TTLS_UNTIL_DOWN => NodeStatus::Down,
-        NodeStatus::Up if silent >= ttl => NodeStatus::Stale,
-        other => other,
     }
 }
 

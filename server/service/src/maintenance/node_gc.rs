@@ -54,8 +54,7 @@ pub async fn run_for_replicas(group: Group) {
         }
         let state = group.state_reader().newest();
         let has_left = |key: &NodeKey| replica_named(&key.to_string()).is_some_and(|id| group.has_left(id));
-        let is_silent = |status: NodeStatus| matches!(status, NodeStatus::Stale | NodeStatus::Down);
-        let gone = state.nodes.iter().filter(|(key, node)| is_silent(node.status) && has_left(key));
+        let gone = state.nodes.iter().filter(|(key, node)| node.status.is_silent() && has_left(key));
         for (node, _) in gone {
             remove(&group, node, "the node of a former member").await;
         }
@@ -96,12 +95,14 @@ pub async fn run_for_ephemeral(group: Group, disk: DiskSpace) {
 /// `could_push_for` is the time since the cluster's last outage, which is no sign that a node has ended.
 fn is_abandoned(state: &State, node: &Node, could_push_for: Duration) -> bool {
     let is_silent = match node.status {
-        NodeStatus::Stale => {
+        NodeStatus::Stale | NodeStatus::Stopped => {
             // The time that the node took to become stale shows by how much the pace has stretched its TTL.
             let ttl_us = 1000 * i64::from(node.description.ttl_ms);
             let paced_max_us = (ttl_us as f64 * state.highest_pace_since(node.received_at_us)) as i64;
             let paced_us = node.status_since_us.saturating_sub(node.received_at_us).clamp(ttl_us, paced_max_us);
-            clock::now_us().saturating_sub(node.status_since_us) >= paced_us
+            // A hint or a stop changes the status before the first TTL has ended.
+            let expired_at_us = node.status_since_us.max(node.received_at_us.saturating_add(ttl_us));
+            clock::now_us().saturating_sub(expired_at_us) >= paced_us
         }
         NodeStatus::Down => true,
         NodeStatus::Up | NodeStatus::Removed => false,

@@ -116,7 +116,7 @@ fn lost_column(stage: &Stage<'_>, rule: &RuleDefinition) -> Option<Observation> 
         let column =
             omitted.names.iter().find(|column| names.contains(*column) && omitted.since_us >= started_at_us)?;
         let summary = format!("cluster_{table} lacks the column {column}, and rule {} reads it", rule.name);
-        Some(Effect::Gap.on(node, summary, format!("SELECT * FROM cluster_{table} WHERE {}", condition(&[node]))))
+        Some(Effect::Gap.on(node, summary, format!("SELECT * FROM last_known.{table} WHERE {}", condition(&[node]))))
     };
     stage.targets().find_map(|(setting, target)| {
         stage.stage_of(&setting.node).filter(|own| !own.is_forced && target.may_have_changed())?;

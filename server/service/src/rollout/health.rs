@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use unum_catalog::NodeStatus;
 use unum_catalog::settings::{Setting, Target, TargetState, config_row};
 use unum_catalog::tables::pushed_rows::rows;
+use unum_common::clock;
 use unum_proto::model::{ConfigOutcome, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::RolloutState;
 use unum_proto::stored_text;
@@ -148,8 +149,11 @@ fn check_outage(stage: &Stage<'_>, key: &NodeKey, effect: Effect) -> Option<Obse
 fn check_node(stage: &Stage<'_>, key: &NodeKey, outage: Effect) -> Option<Observation> {
     check_outage(stage, key, outage).or_else(|| {
         let node = stage.state.nodes.get(key)?;
-        if node.status == NodeStatus::Stale {
-            return Some(Effect::Gap.on(key, "the node is stale", status_query(stage, key)));
+        if node.status.is_silent() {
+            // A stop or a crash shows at once, but a deploy has a TTL to bring the node back.
+            let ttl_us = 1000 * i64::from(node.description.ttl_ms);
+            let effect = if clock::now_us() - node.received_at_us < ttl_us { Effect::Undecided } else { Effect::Gap };
+            return Some(effect.on(key, format!("the node is {}", node.status.as_str()), status_query(stage, key)));
         }
         let has_rows = |table: &str| rows(stage.state, key, table, []).next().is_some();
         let stale = TABLES.into_iter().find(|table| node.status_of(Some(table)) != NodeStatus::Up && has_rows(table));

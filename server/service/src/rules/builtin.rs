@@ -1,9 +1,10 @@
-//! Installs each built-in rule once, when the cluster reaches the feature level that introduced it.
+//! Installs each built-in rule once, when the cluster reaches the feature level that introduced it, and replaces
+//! it at a level that has revised it.
 //!
 //! The command carries the rules, so that leaders of different versions evaluate the same ones.
 
-use unum_catalog::level_of_builtin_rule;
 use unum_catalog::rules::RULES_MAX;
+use unum_catalog::{level_of_builtin_rule, level_of_builtin_text};
 use unum_proto::stored::BuiltinAdditions;
 use unum_proto::stored::rule_step::Kind as Step;
 use unum_raft::Group;
@@ -27,9 +28,11 @@ pub(super) async fn install(group: &Group, application: &dyn Application) {
             return;
         }
     };
+    let is_reached = |at| installed < at && at <= level;
+    let exists = |name: &str| group.state_reader().newest().rules().rule(name).is_some();
     rules.retain(|rule| {
-        let introduced = level_of_builtin_rule(&rule.name);
-        installed < introduced && introduced <= level
+        is_reached(level_of_builtin_rule(&rule.name))
+            || (is_reached(level_of_builtin_text(&rule.name)) && exists(&rule.name))
     });
     let mut names: Vec<_> = rules.iter().map(|rule| rule.name.clone()).collect();
     let step = Step::AddBuiltins(BuiltinAdditions { from_level: installed.get(), to_level: level.get(), rules });

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use unum_catalog::State;
 use unum_catalog::rules::{INCIDENT_RULE, Rules, is_visible};
+use unum_catalog::tables::columnar::Rows;
 use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::stored::{Finding, IncidentDetails, Severity};
 
@@ -22,7 +23,7 @@ pub struct Caller {
 impl Caller {
     pub(super) fn new(view: &ReadContext, memory: Arc<QueryMemory>) -> Self {
         let view = view.with_past(Arc::clone(&view.state), Past::default()).for_rule(DEFAULT_SCHEMA, None);
-        Self { view: Arc::new(view), memory }
+        Self { view: Arc::new(view.reading(Rows::LastKnown)), memory }
     }
 
     /// The catalog state that the calling statement reads, not filtered by privileges.

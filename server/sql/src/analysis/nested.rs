@@ -10,7 +10,7 @@ use unum_dialect::{running, warnings};
 use unum_proto::model::Diagnostic;
 
 use super::Caller;
-use crate::plan::{Planner, plan};
+use crate::plan::Planner;
 use crate::rules::Inputs;
 use crate::statement::{self, Statement};
 use crate::{Engine, Error, Execution, Rows};
@@ -51,6 +51,6 @@ impl Caller {
             return Err(Error::Internal(format!("the analysis reads the undeclared table {table}")));
         }
         let (plan, _) = Planner::plan(view, &session, &select).await?;
-        engine.start(view, &session, &plan, plan::bound_once(Arc::clone(&plan.physical), view)?)
+        engine.run_once(view, &session, &plan)
     }
 }

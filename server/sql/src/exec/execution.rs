@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::common::ScalarValue;
 use datafusion::execution::SendableRecordBatchStream;
 use futures::StreamExt;
 
@@ -65,27 +66,28 @@ impl Execution {
     /// Creates a streaming result.
     pub(crate) fn stream(
         plan: &Plan,
-        view: &ReadContext,
+        head: ResultHead,
         limits: Limits,
         stream: SendableRecordBatchStream,
         memory: Arc<QueryMemory>,
     ) -> Self {
         let tally = Tally::new(&plan.schema, limits);
         let rows = Rows::Stream(RowStream { is_cooperative: plan.is_cooperative, stream, memory, tally });
-        Self { head: ResultHead::new(plan, view), rows }
+        Self { head, rows }
     }
 
     /// Creates a result from computed rows. Fails if they exceed `limits`.
-    pub(crate) fn ready(plan: &Plan, view: &ReadContext, limits: Limits, parts: Vec<Columns>) -> Result<Self, Error> {
-        let mut tally = Tally::new(&plan.schema, limits);
+    pub(crate) fn ready(head: ResultHead, limits: Limits, parts: Vec<Columns>) -> Result<Self, Error> {
+        let mut tally = Tally::new(&head.schema, limits);
         let rows = parts.into_iter().map(|part| tally.take(part)).collect::<Result<_, _>>()?;
-        Ok(Self { head: ResultHead::new(plan, view), rows: Rows::Ready(rows) })
+        Ok(Self { head, rows: Rows::Ready(rows) })
     }
 }
 
 impl ResultHead {
-    pub(crate) fn new(plan: &Plan, view: &ReadContext) -> Self {
-        Self { schema: Arc::clone(&plan.schema), origins: Arc::clone(&plan.origins), coverage: plan.coverage(view) }
+    pub(crate) fn new(plan: &Plan, view: &ReadContext, values: &[ScalarValue]) -> Self {
+        let coverage = plan.coverage(view, values);
+        Self { schema: Arc::clone(&plan.schema), origins: Arc::clone(&plan.origins), coverage }
     }
 }
 

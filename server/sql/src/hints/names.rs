@@ -5,7 +5,7 @@ use unum_catalog::access::AUDIT_TABLE;
 use unum_dialect::error_messages::RENAMED;
 use unum_dialect::suggest;
 use unum_dialect::syntax::names::{
-    ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema, unknown_schema,
+    ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, LAST_KNOWN, cluster_table, current_schema, table_of_all_nodes, unknown_schema,
 };
 use unum_proto::model::CLUSTER_PREFIX;
 use unum_proto::schemas;
@@ -58,13 +58,13 @@ pub(crate) fn unknown_table(view: &ReadContext, schema: &str, name: &str) -> Err
         return Error::Unknown(Named::Table, format!("unknown table {shown}; {remedy}"));
     }
     let bare = cluster_table(name).unwrap_or(name);
-    if schema == DEFAULT_SCHEMA && pushed::is_documented(bare) {
+    if matches!(schema, DEFAULT_SCHEMA | LAST_KNOWN) && pushed::is_documented(bare) {
         let remedy = first_push(view, bare);
         let why = format!("unknown table {shown}; it will be created when its first row is pushed{remedy}");
         return Error::Unknown(Named::Table, why);
     }
     let is_collector = view.state.collector(bare).is_some() && view.may_read(schema, name).is_ok();
-    if schema == DEFAULT_SCHEMA && is_collector && cluster_table(name).is_some() {
+    if is_collector && table_of_all_nodes(schema, name).is_some() {
         let why = format!("unknown table {shown}; its collector has no result yet: see inspection.collector_nodes");
         return Error::Unknown(Named::Table, why);
     }
@@ -99,7 +99,8 @@ fn similar_table(view: &ReadContext, schema: &str, name: &str) -> Option<String>
     let tables = view.list();
     // The common prefix would make all names similar.
     let bare = |name: &str| name.strip_prefix(CLUSTER_PREFIX).unwrap_or(name).to_owned();
-    let listed = tables.iter().filter(|table| table.schema != HISTORY);
+    let listed =
+        tables.iter().filter(|table| table.schema != HISTORY && (table.schema != LAST_KNOWN || schema == LAST_KNOWN));
     let (own, other): (Vec<_>, Vec<_>) = listed.partition(|table| table.schema == schema);
     let own = own.iter().rev().map(|table| (bare(&table.name), table.name.clone()));
     let mut candidates: Vec<(String, String)> = own.collect();

@@ -12,7 +12,7 @@ use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::history::Sample;
 use unum_catalog::{Provenance, SampleRecord, Snapshot, State};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
-use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, system_schema};
 use unum_dialect::warnings;
 use unum_history::{Reservation, ScanRequest, Store};
 use unum_proto::model::{Diagnostic, DiagnosticCode, TableName};
@@ -43,13 +43,14 @@ impl Needed {
         let nested =
             |name: &str| format!("view {name} does not support AS OF, because it has its own; remove the clause");
         for (schema, name) in view.expand_views(named, nested)? {
-            let system =
-                crate::system_tables(view.application).find(|table| table.schema == schema && table.name == name);
+            let system = view.system_table(&schema, &name);
             let (tables, pushed) = match system.map(|table| table.reads) {
-                Some(_) if schema == DEFAULT_SCHEMA && name == nodes::TABLE.name => continue,
+                _ if system.is_some_and(nodes::is) => continue,
                 // The tables of other schemas can depend on more than their pushed table.
                 Some(Reads::Pushed(pushed)) if schema == INFORMATION_SCHEMA => (&mut needed.loaded, pushed),
-                None if schema == DEFAULT_SCHEMA => (&mut needed.streamed, cluster_table(&name).unwrap_or(&name)),
+                None if system_schema(&schema) == DEFAULT_SCHEMA => {
+                    (&mut needed.streamed, cluster_table(&name).unwrap_or(&name))
+                }
                 _ => return Err(not_sampled(&schema, &name)),
             };
             if pushed == AUDIT_TABLE {

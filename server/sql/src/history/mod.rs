@@ -10,6 +10,7 @@ mod changes;
 mod column;
 mod counters;
 mod deltas;
+mod ended;
 mod error;
 mod files;
 pub(crate) mod functions;

@@ -2,6 +2,8 @@
 
 use unum_proto::model::DataType;
 
+const STATUS_COMMENT: &str = "Status of the node at the sample: up, stale, stopped or down";
+
 /// Where the values of a result column come from. Numbers are positions in `HistoryTable::stored`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
@@ -16,6 +18,8 @@ pub(super) enum Origin {
     NodeType,
     NodeId,
     Status,
+    /// `Status`, for a table that has its own column of that name.
+    NodeStatus,
     CollectedAt,
     ReceivedAt,
     Revision,
@@ -47,7 +51,8 @@ impl Origin {
             Self::Stored(_) | Self::Old(_) | Self::New(_) | Self::Increase(_) | Self::Rate(_) => return None,
             Self::NodeType => ("node_type", Text, "Type of the node that pushed the row"),
             Self::NodeId => ("node_id", Text, "ID of the node that pushed the row"),
-            Self::Status => ("status", Text, "Status of the node at the sample: up, stale or down"),
+            Self::Status => ("status", Text, STATUS_COMMENT),
+            Self::NodeStatus => ("node_status", Text, STATUS_COMMENT),
             Self::CollectedAt => ("collected_at", Timestamp, "Time at which the node collected the row (node clock)"),
             Self::ReceivedAt => ("received_at", Timestamp, "Time at which the leader received the row (leader clock)"),
             Self::Revision => ("revision", UInt64, "Revision at which the row became visible"),

@@ -70,7 +70,7 @@ fn value<'a>(timeline: &'a Timeline, event: &Event, origin: Origin) -> ValueRef<
     let value = match origin {
         Origin::NodeType => Some(ValueRef::Text(timeline.node.node_type.as_str())),
         Origin::NodeId => Some(ValueRef::Text(timeline.node.id.as_str())),
-        Origin::Status => step.reading.map(|reading| ValueRef::Text(reading.status.as_str())),
+        Origin::Status | Origin::NodeStatus => step.reading.map(|reading| ValueRef::Text(reading.status.as_str())),
         Origin::CollectedAt => came().map(|came| ValueRef::Timestamp(came.collected_at_us)),
         Origin::ReceivedAt => came().map(|came| ValueRef::Timestamp(came.received_at_us)),
         Origin::Revision => came().map(|came| ValueRef::UInt64(came.revision)),

@@ -11,7 +11,6 @@ use super::column::{float, from_integer, integer};
 use super::counters::Counters;
 use super::deltas::is_positive;
 use super::output::{Event, Events};
-use super::request::is_silent;
 use super::timeline::{RowId, Timeline};
 
 /// One node's interval that ends at `step`.
@@ -39,7 +38,7 @@ impl Processes<'_> {
     /// Whether a row's process has ended without its last push, or has just fallen silent.
     fn is_cut_off(&self, mark: Mark) -> bool {
         let is_silent =
-            |step: usize| self.timeline.steps[step].reading.is_some_and(|reading| is_silent(reading.status));
+            |step: usize| self.timeline.steps[step].reading.is_some_and(|reading| reading.status.is_silent());
         let is_new = mark.since_revision > self.timeline.steps[self.step - 1].sample.revision;
         !mark.is_final && (mark.has_ended || (is_silent(self.step) && (is_new || !is_silent(self.step - 1))))
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::physical_expr::PhysicalExpr;
-use unum_catalog::NodeStatus;
 use unum_catalog::history::Sample;
+use unum_catalog::tables::columnar::Rows;
 use unum_dialect::warnings;
 use unum_history::derived::{DerivedFile, DerivedReader};
 use unum_history::{SampleRef, Store};
@@ -31,6 +31,8 @@ const NODE_WARNINGS_MAX: usize = 8;
 pub(crate) struct Request {
     pub(crate) view: Arc<ReadContext>,
     pub(crate) table: Arc<HistoryTable>,
+    /// Whether rows of processes that have ended are omitted. Table functions never omit them.
+    pub(crate) rows: Rows,
     /// The positions of the columns to return.
     pub(crate) columns: Arc<[usize]>,
     /// The schema of the requested columns.
@@ -86,11 +88,6 @@ impl Request {
             self.table.stored[column].warn_of_conversion(samples);
         }
     }
-}
-
-/// Whether a node's rows were out of date. A removed node has only the last rows of its processes.
-pub(super) fn is_silent(status: NodeStatus) -> bool {
-    matches!(status, NodeStatus::Stale | NodeStatus::Down)
 }
 
 /// The nodes that were not up in at least one sample. They get a warning, because their unchanged rows could make them

@@ -51,7 +51,9 @@ pub(crate) struct HistoryTable {
 pub(super) fn with_provenance(stored: &[Stored], provenance: &[Origin]) -> Vec<Origin> {
     let is_replaced = |name: &str| stored.iter().any(|column| column.name == name);
     let added = provenance.iter().filter(|origin| origin.definition().is_some_and(|(name, ..)| !is_replaced(name)));
-    (0..stored.len()).map(Origin::Stored).chain(added.copied()).collect()
+    let needs_other_name = provenance.contains(&Origin::Status) && is_replaced("status") && !is_replaced("node_status");
+    let added = added.copied().chain(needs_other_name.then_some(Origin::NodeStatus));
+    (0..stored.len()).map(Origin::Stored).chain(added).collect()
 }
 
 impl HistoryTable {
@@ -93,7 +95,8 @@ impl HistoryTable {
 
     /// Whether this is one of the columns that `cluster_T` adds, which NATURAL JOIN ignores.
     pub(crate) fn is_provenance(&self, column: &str) -> bool {
-        self.schema.index_of(column).is_ok_and(|position| Origin::PROVENANCE.contains(&self.columns[position].0))
+        let origin = self.schema.index_of(column).map(|position| self.columns[position].0);
+        origin.is_ok_and(|origin| origin == Origin::NodeStatus || Origin::PROVENANCE.contains(&origin))
     }
 
     /// `cluster_T` at one sample, or `T` if a node is given. `table` has the schema of that sample.

@@ -16,11 +16,11 @@ use super::lookup::is_nodes;
 use super::origin::Origin;
 use super::output::{Event, Events};
 use super::pruning::Pruning;
-use super::request::{Request, StaleNodes, is_silent};
+use super::request::{Request, StaleNodes};
 use super::resets::Resets;
 use super::table::{Function, HistoryTable};
 use super::timeline::{Carry, ROW_OVERHEAD_BYTES, RowId, Timeline, arrow_failed};
-use super::{changes, column, files};
+use super::{changes, column, ended, files};
 use crate::Error;
 use crate::exec::batches::{BATCHES_IN_FLIGHT, rows_per_batch};
 use crate::history::history_error;
@@ -175,7 +175,7 @@ impl Scanner {
 
     fn warn_unless_up(&mut self, item: &NodeHistory) {
         let is_exempt = matches!(self.request.table.function, Function::Readings) || is_nodes(&self.request.table.name);
-        if !is_exempt && item.readings.iter().any(|reading| is_silent(reading.status)) {
+        if !is_exempt && item.readings.iter().any(|reading| reading.status.is_silent()) {
             self.stale.warn(&item.node, self.request.table.name.as_str());
         }
     }
@@ -209,7 +209,7 @@ impl Scanner {
             (cursor.events, cursor.returned) = Default::default();
             while cursor.step < cursor.timeline.steps.len() && cursor.events.rows.len() < rows_max {
                 account.check_running().map_err(history_error)?;
-                cursor.advance(&table.function);
+                cursor.advance(&self.request);
             }
         }
         let range = cursor.returned..cursor.events.rows.len().min(cursor.returned + rows_max);
@@ -232,7 +232,8 @@ impl Scanner {
 
 impl Cursor {
     /// Adds the result rows of one step.
-    fn advance(&mut self, function: &Function) {
+    fn advance(&mut self, request: &Request) {
+        let function = &request.table.function;
         let Self { timeline, rows, deltas, events, .. } = self;
         let step = self.step;
         self.step += 1;
@@ -243,7 +244,9 @@ impl Cursor {
         timeline.advance(rows, step);
         match (function, deltas) {
             (Function::Rows, _) => {
-                events.rows.extend(rows.iter().map(|row| Event { step, new: Some(*row), ..Event::default() }));
+                let has_ended = ended::omits(request, timeline, step);
+                let rows = rows.iter().filter(|row| !has_ended || timeline.came[**row as usize].is_some());
+                events.rows.extend(rows.map(|row| Event { step, new: Some(*row), ..Event::default() }));
             }
             (Function::Readings, _) => {
                 // Skip a sample that was carried over, because the previous timeline already returned its rows.

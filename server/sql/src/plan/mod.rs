@@ -14,7 +14,9 @@ pub(crate) mod cache;
 pub(crate) mod errors;
 mod history;
 mod json_table;
+mod lineage;
 pub(crate) mod local_times;
+mod omitted;
 pub(crate) mod origins;
 pub(crate) mod parameterize;
 // Defines `Plan`, the central type of this module.

@@ -18,6 +18,7 @@ use unum_dialect::operator::Operator;
 use unum_dialect::syntax::fingerprint::{Fingerprint, Literal};
 use unum_dialect::{expr, rewrite};
 
+use super::omitted;
 use crate::tables::parameter::{Open, Parameter, is_open, values_of};
 use crate::tables::scan::TableScan;
 
@@ -104,10 +105,14 @@ fn literal_of(id: &str) -> Option<usize> {
 /// literal.
 pub(crate) fn parameters(plan: &LogicalPlan, fingerprint: &Fingerprint) -> Option<Vec<Parameter>> {
     let types: HashMap<String, Option<DataType>> = plan.get_parameter_types().ok()?;
-    let mut parameters = types
-        .into_iter()
-        .map(|(id, data_type)| Some(Parameter { literal: literal_of(&id)?, data_type: data_type? }))
-        .collect::<Option<Vec<_>>>()?;
+    let comparisons = omitted::comparisons(plan).ok()?;
+    let parameter = |(id, data_type): (String, Option<DataType>)| {
+        let is_own = |value: &Expr| matches!(value, Expr::Placeholder(own) if own.id == id);
+        let comparison = comparisons.iter().find(|comparison| is_own(&comparison.value));
+        let refused = comparison.map_or(&[][..], |comparison| comparison.omitted);
+        Some(Parameter { literal: literal_of(&id)?, data_type: data_type?, refused })
+    };
+    let mut parameters = types.into_iter().map(parameter).collect::<Option<Vec<_>>>()?;
     parameters.sort_by_key(|parameter| parameter.literal);
     values_of(&parameters, fingerprint).map(|_| parameters)
 }

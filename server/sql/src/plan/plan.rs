@@ -8,6 +8,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, LogicalPlan, Volatility};
 use datafusion::physical_plan::ExecutionPlan;
 use unum_dialect::syntax::Fingerprint;
+use unum_proto::model::FeatureLevel;
 
 use super::apply;
 use super::origins::Origins;
@@ -16,6 +17,7 @@ use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::read_context::{Coverage, ReadContext};
 use crate::tables::scan::TableScan;
+use crate::tables::scope::{Scope, Scopes};
 use crate::tables::{parameter, past};
 
 /// A plan shared by all statements with the same fingerprint and the same non-parameterized literals.
@@ -46,6 +48,10 @@ pub(crate) struct Plan {
     pub schemas: Vec<Option<u64>>,
     /// The parameters to bind before execution.
     pub parameters: Vec<Parameter>,
+    /// The nodes that each scan can return rows of.
+    pub scopes: Vec<Scope>,
+    /// The feature level at planning, which decides whether tables omit rows.
+    pub level: FeatureLevel,
     /// A fast path that bypasses the operators, if the query is a simple lookup.
     pub lookup: Option<Lookup>,
 }
@@ -73,24 +79,25 @@ pub(crate) fn batch_rows(plan: &LogicalPlan) -> Result<usize> {
 }
 
 impl Plan {
-    /// Whether the schemas of the plan's tables are unchanged in `view`.
+    /// Whether the feature level and the schemas of the plan's tables are unchanged in `view`.
     pub(crate) fn serves(&self, view: &ReadContext) -> bool {
         let same =
             |((schema, table), hash): (&(String, String), &Option<u64>)| view.schema_hash(schema, table) == Some(*hash);
-        self.tables.iter().zip(&self.schemas).all(same)
+        self.level == view.state.level() && self.tables.iter().zip(&self.schemas).all(same)
     }
 
     /// The node counts and warnings that accompany a result read from `view`.
-    pub(crate) fn coverage(&self, view: &ReadContext) -> Coverage {
+    pub(crate) fn coverage(&self, view: &ReadContext, values: &[ScalarValue]) -> Coverage {
         match self.kind {
             ResultKind::NodeRows => {
+                let scopes = Scopes { all: &self.scopes, values };
                 let read: Vec<_> =
                     self.tables.iter().map(|(schema, table)| (schema.as_str(), table.as_str())).collect();
                 let past = self.past_tables.iter();
                 let past = past.map(|(view, schema, table)| (&**view, vec![(schema.as_str(), table.as_str())]));
                 let mut coverage = match self.past_tables.is_empty() {
-                    true => view.coverage(&read),
-                    false => past::coverage(&past.clone().chain([(view, read.clone())]).collect::<Vec<_>>()),
+                    true => view.coverage(&read, scopes),
+                    false => past::coverage(&past.clone().chain([(view, read.clone())]).collect::<Vec<_>>(), scopes),
                 };
                 for (view, read) in past.chain([(view, read)]) {
                     view.add_widening_warnings(&read, &self.physical, &mut coverage.warnings);

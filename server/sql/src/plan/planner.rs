@@ -25,7 +25,7 @@ use unum_dialect::{lower, registry};
 use super::plan::{Plan, batch_rows, calls, is_reusable};
 use super::resolve::{analyzed, named};
 use super::views::Expansion;
-use super::{apply, errors, json_table, local_times, origins, parameterize, views, widened};
+use super::{apply, errors, json_table, local_times, omitted, origins, parameterize, views, widened};
 use crate::Error;
 use crate::exec::memory::QueryMemory;
 use crate::opaque::Opaque;
@@ -43,6 +43,7 @@ use crate::tables::lookup::Lookup;
 use crate::tables::parameter::Parameter;
 use crate::tables::provider::ViewCatalog;
 use crate::tables::read_context::ReadContext;
+use crate::tables::scope::Scope;
 
 /// Builds plans and their execution contexts.
 #[derive(Debug)]
@@ -149,6 +150,7 @@ impl Planner {
             .verify_plan(&logical)?;
         let tables: Vec<_> = expansion.tables.into_iter().collect();
         widened::check_order(&logical, view, &tables)?;
+        omitted::check_comparisons(&logical)?;
         let reads_history = expansion.generated_names > 0 || tables.iter().any(|(schema, _)| schema == HISTORY);
         let reads_clock = lowering.asked_for_now || calls(&logical, Volatility::Stable)?;
         let is_cacheable = !expansion.uses_session && !reads_history && !reads_clock;
@@ -172,6 +174,8 @@ impl Planner {
                 tables: tables.clone(),
                 past_tables: expansion.past_tables.clone(),
                 kind: select.kind,
+                scopes: Scope::all(&physical),
+                level: view.state.level(),
                 lookup: Lookup::of(&physical),
                 physical,
                 parameters,

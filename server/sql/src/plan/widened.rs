@@ -1,12 +1,11 @@
 //! Refuses to order a column that pushed strings have widened to TEXT, because its numbers would sort as text.
 
-use datafusion::common::Column;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::expr::WindowFunctionDefinition;
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator};
 
-use super::apply;
 use super::origins::{Origin, origin};
+use super::{apply, lineage};
 use crate::Error;
 use crate::tables::read_context::ReadContext;
 
@@ -26,7 +25,8 @@ fn first_refusal(plan: &LogicalPlan, view: &ReadContext) -> datafusion::error::R
         }
 
         let mut check = |operand: &Expr| {
-            for Origin { schema, own_table, own_name, .. } in origins(operand, node) {
+            for (scan, index) in lineage::sources(operand, node).into_iter().flatten() {
+                let Origin { schema, own_table, own_name, .. } = origin(scan, index);
                 refusal = refusal.take().or_else(|| view.order_refusal(&schema, &own_table, &own_name));
             }
         };
@@ -66,39 +66,5 @@ fn ordered_operands(expr: &Expr) -> Vec<&Expr> {
             arguments.chain(call.params.order_by.iter().map(|key| &key.expr)).collect()
         }
         _ => Vec::new(),
-    }
-}
-
-/// The table columns whose values `expr` can pass on unchanged, as an expression of `node`.
-fn origins(expr: &Expr, node: &LogicalPlan) -> Vec<Origin> {
-    match expr {
-        Expr::Column(column) => {
-            let of_input =
-                |input: &LogicalPlan| Some(column_origins(input, input.schema().maybe_index_of_column(column)?));
-            node.inputs().into_iter().filter_map(of_input).flatten().collect()
-        }
-        Expr::Alias(alias) => origins(&alias.expr, node),
-        Expr::ScalarFunction(call) if matches!(call.name(), "coalesce" | "nvl" | "nullif") => {
-            call.args.iter().flat_map(|argument| origins(argument, node)).collect()
-        }
-        Expr::Case(case) => {
-            let results = case.when_then_expr.iter().map(|(_, then)| then).chain(&case.else_expr);
-            results.flat_map(|result| origins(result, node)).collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
-/// The table columns whose values can reach the output column `index` of `plan` unchanged.
-fn column_origins(plan: &LogicalPlan, index: usize) -> Vec<Origin> {
-    let of_expr = |exprs: &[Expr]| exprs.get(index).map(|expr| origins(expr, plan)).unwrap_or_default();
-    match plan {
-        LogicalPlan::TableScan(_) => vec![origin(plan, index)],
-        LogicalPlan::Projection(projection) => of_expr(&projection.expr),
-        LogicalPlan::Aggregate(aggregate) => of_expr(&aggregate.group_expr),
-        LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
-            plan.inputs().into_iter().flat_map(|input| column_origins(input, index)).collect()
-        }
-        _ => origins(&Expr::Column(Column::from(plan.schema().qualified_field(index))), plan),
     }
 }

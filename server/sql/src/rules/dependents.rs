@@ -8,7 +8,7 @@ use datafusion::execution::SessionState;
 use unum_catalog::rules::is_visible;
 use unum_dialect::Dialect;
 use unum_dialect::syntax::Tokens;
-use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, LAST_KNOWN, cluster_table};
 use unum_proto::model::CLUSTER_PREFIX;
 use unum_proto::stored::RuleDefinition;
 
@@ -36,7 +36,7 @@ impl RemovedInput<'_> {
         let pushed = cluster_table(name).unwrap_or(name);
         match self {
             Self::View(view) => schema == DEFAULT_SCHEMA && name == view,
-            Self::Table(table) => (schema == DEFAULT_SCHEMA || schema == HISTORY) && pushed == table,
+            Self::Table(table) => matches!(schema, DEFAULT_SCHEMA | HISTORY | LAST_KNOWN) && pushed == table,
             Self::History(table) => schema == HISTORY && pushed == table,
         }
     }

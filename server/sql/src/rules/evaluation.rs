@@ -17,7 +17,7 @@ use super::collected::{BYTES_PER_ROW, Collected, Positions, shortened, shortened
 use super::inputs::Inputs;
 use super::lost_columns::LostColumns;
 use crate::analysis::{Gaps, RuleContext};
-use crate::plan::{Planner, plan};
+use crate::plan::Planner;
 use crate::statement::{self, Select};
 use crate::tables::information_schema::pushed::is_documented;
 use crate::tables::read_context::ReadContext;
@@ -75,7 +75,7 @@ impl Engine {
             };
             current_schema(&view.session).clone_into(&mut definition.default_schema);
             definition.dialect = Dialect::number_at(view.state.level());
-            let view = Arc::new(view.for_rule(&definition.default_schema, None));
+            let view = Arc::new(view.for_rule(&definition.default_schema, None).in_dialect(definition.dialect));
             let (select, inputs) = self.parse_rule(&view, &definition, memory)?;
             let is_expected = |table: &str| {
                 is_documented(table)
@@ -116,7 +116,8 @@ impl Engine {
             let sampled_at_us = sample.map(|sample| sample.at_us);
             let context = RuleContext::new(&definition.name, findings);
             view.reader.rule = Some(Arc::clone(&context));
-            let view = Arc::new(view.for_rule(&definition.default_schema, sampled_at_us));
+            let view =
+                Arc::new(view.for_rule(&definition.default_schema, sampled_at_us).in_dialect(definition.dialect));
             let (select, inputs) = match self.parse_rule(&view, &definition, memory) {
                 Ok(parsed) => parsed,
                 Err(error) => return failed(rule, &error.to_string()),
@@ -209,7 +210,7 @@ impl Engine {
             metrics::counter!("unum_rules_reused_total").increment(1);
             return Ok((rows, lost));
         }
-        let execution = self.start(view, &session, &plan, plan::bound_once(Arc::clone(&plan.physical), view)?)?;
+        let execution = self.run_once(view, &session, &plan)?;
         let positions = Positions::of(&execution.head.schema)?;
         let is_stale = |row: &RuleRow| inputs.is_stale(&view.state, row);
         let mut rows = Collected::default();

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use datafusion::execution::SessionState;
 use unum_catalog::rules::ANY_TABLE;
 use unum_catalog::{Node, NodeStatus, State};
-use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table, current_schema};
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, LAST_KNOWN, cluster_table, current_schema};
 use unum_proto::model::{CLUSTER_PREFIX, NodeKey, TableName};
 use unum_proto::stored::RuleRow;
 
@@ -65,9 +65,7 @@ impl Inputs {
         }
         let as_of = |name: &str| format!("a rule cannot read view {name}, because it uses AS OF; use schema history");
         for (schema, name) in view.expand_views(named, as_of)? {
-            if let Some(table) =
-                crate::system_tables(view.application).find(|own| own.schema == schema && own.name == name)
-            {
+            if let Some(table) = view.system_table(&schema, &name) {
                 if inspection::has_findings(table) {
                     let why = format!(
                         "a rule cannot read {schema}.{name}, because it would find its own findings; read the \
@@ -80,7 +78,7 @@ impl Inputs {
                 }
                 let unless_public = (!PUBLIC_TABLES.contains(&table.name)).then_some(ANY_TABLE);
                 inputs.reads.extend(table.granted_as().or(unless_public).map(str::to_owned));
-            } else if schema == DEFAULT_SCHEMA || schema == HISTORY {
+            } else if matches!(schema.as_str(), DEFAULT_SCHEMA | HISTORY | LAST_KNOWN) {
                 let pushed = cluster_table(&name).unwrap_or(&name).to_owned();
                 inputs.reads.insert(pushed.clone());
                 if schema == DEFAULT_SCHEMA && pushed == name {
@@ -148,7 +146,7 @@ impl Inputs {
             // A scan of the history has other positions, so its columns are found by name.
             let text = if self.sampled.contains(table) { select.statement.to_string() } else { String::new() };
             lost.add(&view.state, table, &|position, column| {
-                reads(&plan.physical, &format!("{CLUSTER_PREFIX}{table}"), position)
+                reads(&plan.physical, table, position)
                     || text
                         .split(|c: char| !c.is_alphanumeric() && c != '_')
                         .any(|word| word.eq_ignore_ascii_case(column))

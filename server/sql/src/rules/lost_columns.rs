@@ -21,7 +21,9 @@ impl LostColumns {
         for (_, column) in columns.filter(|(position, column)| is_read(*position, column)) {
             let known = self.omissions.len();
             let mut is_published = false;
-            for node in state.nodes_of(table).filter(|node| node.status != NodeStatus::Down) {
+            for node in
+                state.nodes_of(table).filter(|node| !matches!(node.status, NodeStatus::Stopped | NodeStatus::Down))
+            {
                 let key = &node.description.key;
                 match state.omitted_columns(key, &table.schema.name) {
                     Some(omitted) if omitted.names.iter().any(|own| own == column) => {

@@ -20,6 +20,8 @@ pub struct Select {
     /// Whether the query reports the serving replica's status. Such a query is cheap, and must stay available when
     /// other queries cannot run.
     pub(crate) is_status: bool,
+    /// Whether all tables include the nodes that no longer run.
+    pub(crate) reads_last_known: bool,
     /// The plan cache key, if the statement's text alone determines the plan.
     pub(crate) kept_under: Option<PlanKey>,
     /// An object name, and the statement to run instead if that object is a view. `SHOW CREATE` returns different
@@ -59,6 +61,7 @@ impl Select {
             column_names,
             kind: ResultKind::NodeRows,
             is_status: false,
+            reads_last_known: false,
             kept_under: None,
             if_view: None,
         }

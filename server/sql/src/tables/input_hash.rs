@@ -14,6 +14,7 @@ impl ReadContext {
     pub(crate) fn hash_inputs(&self, plan: &Plan, hasher: &mut impl Hasher) -> Option<()> {
         // The schema hashes cover view definitions and column grants.
         (&plan.tables, &plan.schemas).hash(hasher);
+        plan.scopes.iter().for_each(|scope| scope.rows().hash(hasher));
         for (schema, name) in &plan.tables {
             let table = match self.source(schema, name)? {
                 Source::Cluster(table) => table,
@@ -22,12 +23,14 @@ impl ReadContext {
             };
             // Return `None` if the plan reads `collected_at` or `received_at`, because they advance even while the rows
             // are unchanged.
-            if columnar::times(&table.schema).any(|position| reads(&plan.physical, name, position)) {
+            if columnar::times(&table.schema)
+                .any(|position| reads(&plan.physical, table.schema.name.as_str(), position))
+            {
                 return None;
             }
             table.snapshots.values().for_each(|snapshot| snapshot.part().hash.hash(hasher));
             for (key, node) in &self.state.nodes {
-                (key, node.status_of(Some(table.schema.name.as_str())).as_str()).hash(hasher);
+                (key, node.status_of(Some(table.schema.name.as_str())).as_str(), node.has_ended()).hash(hasher);
             }
         }
         Some(())

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use datafusion::arrow::array::{Array, ArrayAccessor, ArrayRef, AsArray, StringArray};
 use datafusion::arrow::datatypes::{DataType, Float64Type, Int64Type, TimeUnit, TimestampMicrosecondType, UInt64Type};
 use datafusion::common::ScalarValue;
-use datafusion::physical_expr::expressions::{Column, Literal};
+use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::projection::ProjectionExpr;
-use datafusion::physical_expr::{PhysicalExpr, split_conjunction};
+use datafusion::physical_expr::split_conjunction;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::coop::CooperativeExec;
 use datafusion::physical_plan::projection::ProjectionExec;
@@ -20,8 +20,7 @@ use unum_catalog::tables::columnar::chunks;
 use unum_catalog::tables::columnar::chunks::ChunkView;
 use unum_proto::model::{CellsWriter, ValueRef};
 
-use super::parameter;
-use super::predicate::equality;
+use super::predicate::{Operand, string_equality};
 use super::read_context::{ReadContext, Source};
 use super::scan::TableScan;
 
@@ -37,13 +36,6 @@ const CELL_BYTES: usize = 16;
 
 /// A column's position in the table, and the string that it must equal.
 type Condition<'a> = (usize, &'a str);
-
-/// The source of a [`Condition`]'s comparison string in a cached plan: a literal or a parameter.
-#[derive(Debug)]
-enum Operand {
-    Literal(String),
-    Parameter(usize),
-}
 
 /// Consecutive result rows in columnar form.
 #[derive(Debug)]
@@ -83,7 +75,8 @@ impl Lookup {
     /// Returns the equivalent lookup if `plan` is simple enough.
     pub fn of(plan: &Arc<dyn ExecutionPlan>) -> Option<Self> {
         if let Some(scan) = plan.downcast_ref::<TableScan>() {
-            let conditions = split_conjunction(scan.predicate.as_ref()?).into_iter().map(|expr| condition(scan, expr));
+            let condition = |expr| string_equality(expr).map(|(column, operand)| (scan.read[column], operand));
+            let conditions = split_conjunction(scan.predicate.as_ref()?).into_iter().map(condition);
             let (conditions, columns) = (conditions.collect::<Option<_>>()?, scan.read[..scan.projected].to_vec());
             return Some(Self { scan: scan.clone(), conditions, columns });
         }
@@ -130,7 +123,7 @@ impl Lookup {
         let name = &self.scan.name;
         let Some(Source::Cluster(table)) = view.source(name.schema, &name.table) else { return None };
         // Tables filtered by the reader's privileges are not cached.
-        if view.is_partly_visible(&name.table) || chunks::count(table) > CHUNKS_MAX {
+        if view.is_partly_visible(table) || chunks::count(table) > CHUNKS_MAX {
             return None;
         }
         let conditions = self.conditions.iter().map(|(position, operand)| Some((*position, operand.text(values)?)));
@@ -143,6 +136,9 @@ impl Lookup {
                     return None;
                 }
                 let mut rows = matching_rows(chunk, &conditions)?;
+                if let Some(selection) = chunk.selection(name.rows) {
+                    rows.retain(|row| selection.value(*row));
+                }
                 rows.truncate(left);
                 left -= rows.len();
                 runs.extend(rows.chunk_by(|row, next| row + 1 == *next).map(|run| Run {
@@ -154,29 +150,6 @@ impl Lookup {
         }
         Some(runs)
     }
-}
-
-/// Returns `None` unless `expr` compares a column with a string literal or a parameter.
-fn condition(scan: &TableScan, expr: &Arc<dyn PhysicalExpr>) -> Option<(usize, Operand)> {
-    let (column, value) = equality(expr)?;
-    let operand = match value.downcast_ref::<Literal>() {
-        Some(literal) => Operand::Literal(text(literal.value())?.to_owned()),
-        None => Operand::Parameter(parameter::position_of(value)?),
-    };
-    Some((scan.read[column.index()], operand))
-}
-
-impl Operand {
-    fn text<'a>(&'a self, values: &'a [ScalarValue]) -> Option<&'a str> {
-        match self {
-            Self::Literal(text) => Some(text),
-            Self::Parameter(position) => text(&values[*position]),
-        }
-    }
-}
-
-fn text(value: &ScalarValue) -> Option<&str> {
-    if let ScalarValue::Utf8(text) = value { text.as_deref() } else { None }
 }
 
 /// The rows of a chunk that satisfy all conditions. Returns `None` if a column does not hold strings.

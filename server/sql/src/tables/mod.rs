@@ -2,7 +2,8 @@
 //!
 //! - System tables, one per file, each with commented columns and a function that produces its rows. Those that
 //!   can be large are also listed in `streamed`.
-//! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes.
+//! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes
+//!   that run. `last_known.T` has those of the others too.
 //! - [`information_schema`]: MySQL-compatible metadata tables and Unum's own.
 //! - [`mysql_user`]: the only table in the `mysql` schema.
 //! - `inspection`: rules and findings.
@@ -14,10 +15,12 @@
 //! lowercase; each table defines the case in which its columns are displayed.
 
 pub mod collectors;
+pub(crate) mod coverage;
 mod entry;
 pub mod information_schema;
 mod input_hash;
 pub(crate) mod inspection;
+mod last_known;
 pub mod lookup;
 pub mod mysql_user;
 pub(crate) mod overdue;
@@ -30,6 +33,7 @@ pub mod reader;
 pub mod registry;
 pub mod rollouts;
 pub mod scan;
+pub(crate) mod scope;
 pub(crate) mod stored_views;
 mod system_scan;
 pub mod tracking;

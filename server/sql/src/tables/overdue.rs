@@ -11,6 +11,7 @@ use unum_catalog::{Node, NodeStatus, State};
 use unum_proto::model::{Diagnostic, DiagnosticCode, NodeKey, TableName};
 
 use super::read_context::{ReadContext, Source};
+use super::scope::{Named, Scopes};
 use super::warnings::{NAMED_NODES_MAX, last_push};
 
 /// The time that a healthy leader has to mark a node stale, before the node counts as overdue.
@@ -92,7 +93,7 @@ impl Scan {
 
 impl ReadContext {
     /// Warnings about the first few overdue nodes with rows in these tables.
-    pub(super) fn overdue_warnings(&self, tables: &[(&str, &str)]) -> Vec<Diagnostic> {
+    pub(super) fn overdue_warnings(&self, tables: &[Named<'_>], scopes: Scopes<'_>) -> Vec<Diagnostic> {
         // Samples are old by design, and rules have their own check for stale rows.
         if tables.is_empty() || self.sample_id().is_some() || self.reader.is_rule() || self.reader.rule.is_some() {
             return Vec::new();
@@ -107,14 +108,17 @@ impl ReadContext {
             && let Some(Source::Cluster(table)) = self.source(schema, name)
         {
             let suspects = scan.suspects_in(&self.state, &table.schema.name);
+            let scopes = scopes.of(self, tables[0]);
             // The user may see only some of the table's nodes.
-            return self.warn_if_overdue(suspects.iter().filter(|key| table.snapshots.contains_key(*key)), now_us);
+            let keys = suspects.iter().filter(|key| scopes.admits_key(key) && table.snapshots.contains_key(*key));
+            let nodes = keys.filter_map(|key| self.state.nodes.get(key)).map(|node| node.value());
+            return Self::warn_if_overdue(nodes.filter(|node| scopes.admits(node)), now_us);
         }
-        self.warn_if_overdue(self.nodes_of(tables.iter().copied()).into_iter(), now_us)
+        Self::warn_if_overdue(self.admitted_nodes(tables, scopes).into_iter(), now_us)
     }
 
-    fn warn_if_overdue<'a>(&self, keys: impl Iterator<Item = &'a NodeKey>, now_us: i64) -> Vec<Diagnostic> {
-        let mut nodes = keys.filter_map(|key| self.state.nodes.get(key)).filter(|node| is_overdue(node, now_us));
+    fn warn_if_overdue<'a>(nodes: impl Iterator<Item = &'a Node>, now_us: i64) -> Vec<Diagnostic> {
+        let mut nodes = nodes.filter(|node| is_overdue(node, now_us));
         let mut warnings = Vec::new();
         for node in nodes.by_ref().take(NAMED_NODES_MAX) {
             let (key, since) = (&node.description.key, last_push(node));

@@ -9,6 +9,7 @@ use datafusion::common::{Result, ScalarValue, internal_err};
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility};
 use datafusion::physical_expr::expressions::lit;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use unum_catalog::NodeStatus;
 use unum_dialect::syntax::Fingerprint;
 
 /// A parameter of a cached plan.
@@ -18,11 +19,17 @@ pub struct Parameter {
     pub literal: usize,
     /// The type of the column that it is compared with.
     pub data_type: DataType,
+    /// The values for which planning fails.
+    pub refused: &'static [NodeStatus],
 }
 
-/// Extracts the parameter values from a fingerprint. Returns `None` if any does not fit its column's type.
+/// Extracts the parameter values from a fingerprint. Returns `None` if any is refused, or does not fit its column's type.
 pub fn values_of(parameters: &[Parameter], fingerprint: &Fingerprint) -> Option<Vec<ScalarValue>> {
-    let value = |parameter: &Parameter| fingerprint.literals.get(parameter.literal)?.value(&parameter.data_type);
+    let value = |parameter: &Parameter| {
+        let value = fingerprint.literals.get(parameter.literal)?.value(&parameter.data_type)?;
+        let is_refused = parameter.refused.iter().any(|status| value.try_as_str() == Some(Some(status.as_str())));
+        (!is_refused).then_some(value)
+    };
     parameters.iter().map(value).collect()
 }
 

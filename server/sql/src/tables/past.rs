@@ -11,6 +11,7 @@ use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 
 use super::read_context::{Coverage, ReadContext, Source};
 use super::reader::Reader;
+use super::scope::{Named, Scopes};
 use crate::analysis;
 use crate::history::HistoryTable;
 
@@ -52,14 +53,13 @@ pub(crate) struct TableAsOf {
 
 /// Combines the node counts and warnings of tables that are read at different points in time. A node counts as up only
 /// if it is up at every point at which it contributes rows.
-pub(crate) fn coverage(reads: &[(&ReadContext, Vec<(&str, &str)>)]) -> Coverage {
+pub(crate) fn coverage(reads: &[(&ReadContext, Vec<Named<'_>>)], scopes: Scopes<'_>) -> Coverage {
     let (mut nodes, mut warnings) = (BTreeMap::new(), Vec::new());
     for (view, tables) in reads {
-        for key in view.nodes_of(tables.iter().copied()) {
-            let is_up = view.state.nodes.get(key).is_some_and(|node| view.status_in(node, tables) == NodeStatus::Up);
-            *nodes.entry(key).or_insert(true) &= is_up;
+        for node in view.counted_nodes(tables, scopes) {
+            *nodes.entry(&node.description.key).or_insert(true) &= view.status_in(node, tables) == NodeStatus::Up;
         }
-        for warning in view.coverage(tables).warnings {
+        for warning in view.coverage(tables, scopes).warnings {
             if warnings.len() < SESSION_WARNINGS_MAX && !warnings.contains(&warning) {
                 warnings.push(warning);
             }

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use unum_catalog::Table;
 use unum_catalog::access::{ActiveRoles, Rights};
+use unum_catalog::tables::columnar::Rows;
 use unum_dialect::variables;
 use unum_proto::model::SqlSession;
 use unum_proto::stored::TableReference;
@@ -32,6 +33,8 @@ pub struct Reader {
     pub(super) frozen: Vec<TableReference>,
     /// The past data that the statement reads.
     pub(super) past: Past,
+    /// The rows that tables have, unless the session decides.
+    pub(super) rows: Option<Rows>,
     /// The value of `NOW()`, if it is not the current time.
     pub(crate) now_us: Option<i64>,
     /// The rule that is being evaluated.
@@ -48,6 +51,7 @@ impl Reader {
             audit_entries: OnceLock::new(),
             frozen: Vec::new(),
             past: Past::default(),
+            rows: None,
             now_us: None,
             rule: None,
         }

@@ -28,14 +28,17 @@ use datafusion::physical_plan::statistics::StatisticsArgs;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use futures::{Stream, TryStreamExt, stream};
+use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::tables::columnar;
-use unum_catalog::tables::columnar::chunks;
-use unum_catalog::{State, Table};
+use unum_catalog::tables::columnar::{Rows, chunks};
+use unum_catalog::{NodeStatus, State, Table};
 use unum_dialect::lower::BOOLEAN_COLUMN;
+use unum_proto::model::TableName;
 
 use super::predicate::{equalities, string_literal};
 use super::read_context::{ReadContext, SHOWN_AS, Source, select_columns};
 use super::system_scan::SystemScan;
+use super::unum::nodes;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, result_bytes, rows_per_batch};
 use crate::exec::memory::{account_of, memory_of};
 use crate::history::history_error;
@@ -61,11 +64,16 @@ pub struct ViewTable {
     pinned: Option<Arc<ReadContext>>,
 }
 
-/// A schema-qualified table name.
+/// A schema-qualified table name, and what it means where the statement uses it.
 #[derive(Debug)]
 pub(super) struct Name {
     pub(super) schema: &'static str,
     pub(super) table: String,
+    pub(super) rows: Rows,
+    /// The pushed table, if the rows are those of all nodes.
+    pub(super) pushed: Option<TableName>,
+    /// The positions of the node's type, ID and status in the full table.
+    pub(super) node_columns: [Option<usize>; 3],
 }
 
 impl ViewTable {
@@ -74,11 +82,35 @@ impl ViewTable {
         let source = view.source(schema, table)?;
         let positions = view.planned_positions(schema, table, &source);
         let columns = planned(&select_columns(source.columns(), positions.as_deref()));
-        let rows = match source {
-            Source::System(_) | Source::Local(_) | Source::View(_) | Source::History(_) => None,
-            Source::Cluster(table) => view.reader.past.as_of.is_none().then(|| chunks::rows(&view.state, table)),
+        let (rows, table) = (view.rows_in(schema), table.to_owned());
+        let mut name = Name { schema, table, rows, pushed: None, node_columns: [None; 3] };
+        let mut count = None;
+        match source {
+            Source::Cluster(table) => {
+                name.pushed = Some(table.schema.name.clone());
+                name.node_columns = columnar::node_positions(&table.schema);
+                count = view.reader.past.as_of.is_none().then(|| chunks::rows(&view.state, table, rows));
+            }
+            Source::System(table) if nodes::is(table) => name.node_columns = nodes::NODE_COLUMNS.map(Some),
+            Source::System(_) | Source::Local(_) | Source::View(_) | Source::History(_) => {}
+        }
+        Some(Self { name: Arc::new(name), columns, positions, rows: count, pinned: None })
+    }
+
+    /// If a column has the node's status, the statuses whose rows the table omits, and its name in `last_known`.
+    pub(crate) fn omitted_statuses(&self, column: &str) -> Option<(&'static [NodeStatus], &str)> {
+        let Name { rows: Rows::Running, pushed, node_columns: [_, _, Some(status)], .. } = &*self.name else {
+            return None;
         };
-        Some(Self { name: Arc::new(Name { schema, table: table.to_owned() }), columns, positions, rows, pinned: None })
+        let index = self.columns.index_of(column).ok()?;
+        if self.positions.as_ref().map_or(index, |positions| positions[index]) != *status {
+            return None;
+        }
+        match pushed.as_ref().map(TableName::as_str) {
+            None => Some((&[NodeStatus::Removed], nodes::TABLE.name)),
+            Some(AUDIT_TABLE) => None,
+            Some(pushed) => Some((&[NodeStatus::Stopped, NodeStatus::Down], pushed)),
+        }
     }
 
     /// Makes the table's scans read from `view`. A plan that contains such a scan must not be cached.
@@ -201,7 +233,7 @@ pub struct TableScan {
     pub(super) predicate: Option<Arc<dyn PhysicalExpr>>,
     pub(super) limit: Option<usize>,
     rows: Option<usize>,
-    view: Option<Arc<ReadContext>>,
+    pub(super) view: Option<Arc<ReadContext>>,
     properties: Arc<PlanProperties>,
 }
 
@@ -251,17 +283,17 @@ impl TableScan {
     }
 
     fn read_cluster(&self, state: &Arc<State>, table: &Table) -> Batches {
-        let texts = self.required_strings();
+        let (texts, rows) = (self.required_strings(), self.name.rows);
         if texts.is_empty() {
-            let whole = self.read.iter().map(|position| chunks::whole_column(state, table, *position));
+            let whole = self.read.iter().map(|position| chunks::whole_column(state, table, *position, rows));
             if let Some(columns) = whole.collect::<Option<Vec<_>>>() {
-                return Box::new(std::iter::once(self.batch(columns, chunks::rows(state, table))));
+                return Box::new(std::iter::once(self.batch(columns, chunks::rows(state, table, rows))));
             }
         }
         let scan = self.clone();
         let batches = chunks::map_chunks(Arc::clone(state), table.clone(), move |chunk| {
             let may_match = texts.iter().all(|(position, text)| chunk.may_have(*position, text));
-            may_match.then(|| scan.batch(chunk.columns(&scan.read), chunk.rows()))
+            may_match.then(|| scan.batch(chunk.selected_columns(&scan.read, rows), chunk.count(rows)))
         });
         Box::new(batches.flatten())
     }
@@ -394,12 +426,13 @@ impl ExecutionPlan for TableScan {
         if let Some(table) = view.sampled(&source) {
             let (view, predicate) = (Arc::clone(view), self.predicate.clone());
             let memory = MemoryConsumer::new("history scan").register(context.memory_pool());
-            let request = history::request::Request { view, table, columns, schema, predicate, memory, account };
+            let rows = self.name.rows;
+            let request = history::request::Request { view, table, rows, columns, schema, predicate, memory, account };
             return Ok(self.filtered(history::scan::run(request), most));
         }
         if let Source::System(table) = source {
             let scan = SystemScan {
-                view: Arc::clone(view),
+                view: view.with_rows(table.schema, self.name.rows),
                 table,
                 columns,
                 schema,

@@ -73,7 +73,7 @@ impl ReadContext {
         reader.frozen.clone_from(&definition.reads);
         reader.past.as_of = self.reader.past.as_of;
         reader.past.memory.clone_from(&self.reader.past.memory);
-        self.with(Arc::clone(&self.state), reader)
+        self.with(Arc::clone(&self.state), reader).in_dialect(definition.dialect)
     }
 
     /// Like [`ReadContext::positions`], and further restricted inside a view's definition.

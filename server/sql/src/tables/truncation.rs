@@ -5,11 +5,12 @@ use unum_proto::model::{Diagnostic, DiagnosticCode, ValueRef};
 use unum_proto::schemas::current::{self, SOURCE_PROBLEMS};
 
 use super::read_context::{ReadContext, Source};
+use super::scope::{Named, Scopes};
 use super::warnings::NAMED_NODES_MAX;
 
 impl ReadContext {
     /// Warnings about the first few nodes whose rows of these tables are incomplete.
-    pub(super) fn truncation_warnings(&self, tables: &[(&str, &str)]) -> Vec<Diagnostic> {
+    pub(super) fn truncation_warnings(&self, tables: &[Named<'_>], scopes: Scopes<'_>) -> Vec<Diagnostic> {
         let Some(problems) = pushed_rows::table(&self.state, SOURCE_PROBLEMS.name) else { return Vec::new() };
         let mut cuts = Vec::new();
         for &(schema, queried) in tables {
@@ -21,9 +22,11 @@ impl ReadContext {
             let is_cut = |[table, code]: [ValueRef<'_>; 2]| {
                 table == ValueRef::Text(name) && code == ValueRef::Text(DiagnosticCode::Truncated.as_str())
             };
+            let scopes = scopes.of(self, (schema, queried));
             let troubled = problems.snapshots.iter().filter(|(_, own)| !own.rows.is_empty()).map(|(node, _)| node);
             let nodes = troubled.filter(|node| {
-                pushed_rows::rows(&self.state, node, SOURCE_PROBLEMS.name, ["table_name", "code"]).any(is_cut)
+                scopes.admits_key(node)
+                    && pushed_rows::rows(&self.state, node, SOURCE_PROBLEMS.name, ["table_name", "code"]).any(is_cut)
                     && table.snapshots.contains_key(*node)
             });
             cuts.extend(nodes.take(NAMED_NODES_MAX + 1).map(|node| (queried, name, node)));

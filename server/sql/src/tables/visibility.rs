@@ -6,7 +6,7 @@
 use unum_catalog::Table;
 use unum_catalog::access::{AUDIT_TABLE, Denied, Privilege, Rights, Scope, TableVisibility};
 use unum_catalog::tables::columnar;
-use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, cluster_table};
+use unum_dialect::syntax::names::{DEFAULT_SCHEMA, HISTORY, LAST_KNOWN, cluster_table};
 use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, NodeKey, NodeName, TableName};
 use unum_proto::schemas::collectors::RUNS;
 
@@ -85,9 +85,9 @@ impl ReadContext {
         Some(seen.map(|(position, _)| position).collect())
     }
 
-    /// Whether the reader may see only some nodes' rows of the `cluster_*` table `name`.
-    pub(crate) fn is_partly_visible(&self, name: &str) -> bool {
-        cluster_table(name).is_some_and(|pushed| self.rights().seen(pushed) == TableVisibility::Configured)
+    /// Whether the reader may see only some nodes' rows of a table.
+    pub(crate) fn is_partly_visible(&self, table: &Table) -> bool {
+        self.rights().seen(table.schema.name.as_str()) == TableVisibility::Configured
     }
 
     /// All pushed tables that the reader may see.
@@ -116,14 +116,16 @@ impl ReadContext {
     /// # Errors
     /// If a privilege is missing. The error names it, without revealing whether the table exists.
     pub(crate) fn may_read(&self, schema: &str, name: &str) -> Result<(), Denied> {
-        let own = crate::system_tables(self.application).find(|table| table.schema == schema && table.name == name);
+        let own = self.system_table(schema, name);
         let granted_as = match own {
             Some(table) => table.granted_as(),
             // A view needs no check here, because the tables that it reads are checked when it is expanded.
             None if self.stored_view(schema, name).is_some() => None,
             // A function call is checked when it is resolved.
             None if schema == HISTORY && self.is_call(name) => None,
-            None if schema == DEFAULT_SCHEMA || schema == HISTORY => Some(cluster_table(name).unwrap_or(name)),
+            None if matches!(schema, DEFAULT_SCHEMA | HISTORY | LAST_KNOWN) => {
+                Some(cluster_table(name).unwrap_or(name))
+            }
             None => None,
         };
         let is_unseen = |name: &&str| match self.rights().seen(name) {

@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::physical_plan::ExecutionPlan;
-use unum_catalog::tables::columnar::chunks;
+use unum_catalog::tables::columnar::{Rows, chunks};
 use unum_catalog::{Node, NodeStatus, Table};
-use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table};
+use unum_dialect::syntax::names::{INFORMATION_SCHEMA, cluster_table, table_of_all_nodes};
 use unum_proto::model::limits::{SESSION_WARNINGS_MAX, WARNING_BYTES_MAX};
-use unum_proto::model::{CLUSTER_PREFIX, DataType, Diagnostic, DiagnosticCode, TableName};
+use unum_proto::model::{CLUSTER_PREFIX, CONFIG_TABLE, DataType, Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::SOURCES;
 
 use super::collectors::lacks_result;
-use super::read_context::{ReadContext, Reads, Source};
+use super::read_context::{ReadContext, Reads, Source, SystemTable};
 use super::scan::TableScan;
+use super::scope::{Named, Scopes};
 
 /// The maximum number of warnings that suggest `cluster_T` instead of `T`. It leaves room for the warnings about node
 /// status.
@@ -29,9 +30,10 @@ pub(super) fn last_push(node: &Node) -> String {
         .map_or_else(String::new, |at| at.format(" (last push at %Y-%m-%d %H:%M:%S UTC)").to_string())
 }
 
-/// Whether a plan reads the column at `position` of a table.
+/// Whether a plan reads the column at `position` of a pushed table, from all nodes.
 pub(crate) fn reads(plan: &Arc<dyn ExecutionPlan>, table: &str, position: usize) -> bool {
-    plan.downcast_ref::<TableScan>().is_some_and(|scan| scan.name.table == table && scan.read.contains(&position))
+    let is_of_table = |scan: &TableScan| scan.name.pushed.as_ref().is_some_and(|pushed| pushed.as_str() == table);
+    plan.downcast_ref::<TableScan>().is_some_and(|scan| is_of_table(scan) && scan.read.contains(&position))
         || plan.children().into_iter().any(|child| reads(child, table, position))
 }
 
@@ -46,7 +48,7 @@ impl ReadContext {
         for &(schema, name) in tables {
             let Some(Source::Cluster(table)) = self.source(schema, name) else { continue };
             for (position, previous) in table.schema.widened_to_text() {
-                if warnings.len() < SESSION_WARNINGS_MAX && reads(plan, name, position) {
+                if warnings.len() < SESSION_WARNINGS_MAX && reads(plan, table.schema.name.as_str(), position) {
                     let warning = self.widening_warning(table, position, previous);
                     if !warnings.contains(&warning) {
                         warnings.push(warning);
@@ -66,9 +68,10 @@ impl ReadContext {
         let position = table.schema.position(column)?;
         let (_, previous) = table.schema.widened_to_text().find(|(widened, _)| *widened == position)?;
         Some(format!(
-            "{}; push corrected rows, convert it with CAST, or run ALTER TABLE {name} MODIFY {column} TEXT to order it \
-             as text",
-            self.widening_warning(table, position, previous).message
+            "{}; push corrected rows, convert it with CAST, or run ALTER TABLE {CLUSTER_PREFIX}{} MODIFY {column} TEXT \
+             to order it as text",
+            self.widening_warning(table, position, previous).message,
+            table.schema.name,
         ))
     }
 
@@ -113,7 +116,7 @@ impl ReadContext {
 
     /// The collector whose results are in this table.
     pub(super) fn collector_of<'a>(&self, schema: &str, table: &'a str) -> Option<&'a str> {
-        cluster_table(table).filter(|name| schema == DEFAULT_SCHEMA && self.state.collector(name).is_some())
+        table_of_all_nodes(schema, table).filter(|name| self.state.collector(name).is_some())
     }
 
     /// The first collector among these tables that has no result from a node that should run it.
@@ -143,14 +146,28 @@ impl ReadContext {
         tables.iter().map(status).find(|status| *status != NodeStatus::Up).unwrap_or(node.status)
     }
 
-    /// One warning for each node that is not up and has rows in these tables, up to `max` including a summary line.
-    pub fn warnings<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>, max: usize) -> Vec<Diagnostic> {
-        let tables: Vec<_> = tables.into_iter().collect();
-        let nodes = self.nodes_of(tables.iter().copied()).into_iter().filter_map(|key| self.state.nodes.get(key));
+    /// The first of these tables whose scans omit a node's rows.
+    fn omitting_table(&self, node: &Node, tables: &[Named<'_>], scopes: Scopes<'_>) -> Option<&Table> {
+        let running = tables.iter().filter(|table| scopes.of(self, **table).rows() == Rows::Running);
+        let pushed = running.filter_map(|(schema, name)| match self.source(schema, name)? {
+            Source::Cluster(table) => Some(table),
+            Source::System(&SystemTable { schema: INFORMATION_SCHEMA, reads: Reads::Pushed(name), .. })
+                if name != CONFIG_TABLE =>
+            {
+                self.table(&name.parse().ok()?)
+            }
+            _ => None,
+        });
+        let mut with_node = pushed.filter(|table| table.snapshots.contains_key(&node.description.key));
+        with_node.find(|table| self.state.omits_rows(node, table))
+    }
+
+    /// One warning for each node that concerns the result and is not up, up to `max` including a summary line.
+    pub(super) fn status_warnings(&self, tables: &[Named<'_>], scopes: Scopes<'_>, max: usize) -> Vec<Diagnostic> {
+        let mut silent = self.nodes_not_up(tables, scopes);
         // A removed node's row is final, not out of date.
-        let nodes = nodes.filter(|node| node.status != NodeStatus::Removed);
-        let silent: Vec<_> = nodes.filter(|node| self.status_in(node, &tables) != NodeStatus::Up).collect();
-        let warning = |node: &&Arc<unum_catalog::Hashed<Node>>| {
+        silent.retain(|node| node.status != NodeStatus::Removed);
+        let warning = |node: &&Node| {
             // A program that publishes its own tables has no sources.
             let is_own_source = |(name, table): (&TableName, &Arc<Table>)| {
                 name.as_str() == SOURCES.name && table.snapshots.contains_key(&node.description.key)
@@ -158,7 +175,7 @@ impl ReadContext {
             let causes =
                 || if self.state.tables.iter().any(is_own_source) { "cluster_sources" } else { "cluster_agents" };
             let key = &node.description.key;
-            let warning = if let Some(name) = self.missing_result(node, &tables) {
+            let warning = if let Some(name) = self.missing_result(node, tables) {
                 let message = format!("{CLUSTER_PREFIX}{name} has no result from node {key}");
                 Diagnostic::new(DiagnosticCode::TableStale, message)
                     .with_hint("see inspection.collector_nodes")
@@ -174,6 +191,11 @@ impl ReadContext {
             } else if node.status == NodeStatus::Up {
                 let message = format!("the source of node {key} cannot be read, so its rows are stale or missing");
                 Diagnostic::new(DiagnosticCode::NodeStale, message).with_hint(format!("see {}", causes()))
+            } else if let Some(table) = self.omitting_table(node, tables, scopes) {
+                let (status, since) = (node.status.as_str(), last_push(node));
+                let message = format!("node {key} is {status}; its rows are omitted{since}");
+                Diagnostic::new(DiagnosticCode::NodeStale, message)
+                    .with_hint(format!("last_known.{} has them", table.schema.name))
             } else {
                 let (status, since) = (node.status.as_str(), last_push(node));
                 let message = format!("node {key} is {status}; its rows may be out of date{since}");

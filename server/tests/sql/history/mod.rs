@@ -6,6 +6,7 @@ mod declared;
 mod deltas;
 mod grants;
 mod increases;
+mod last_known;
 mod layouts;
 mod memory;
 mod model;

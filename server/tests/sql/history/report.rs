@@ -41,6 +41,7 @@ impl Sql for Server<'_> {
     async fn select(&self, sql: &str) -> Result<Rows, Failure> {
         self.queries.lock().await.push(sql.to_owned());
         let mut replica = self.replica.lock().await;
+        replica.fixture.answer_once("SET last_known = 1", &[]).await.unwrap();
         let run = async { (replica.fixture.answer_once(sql, &[]).await, unum_sql::warnings::taken()) };
         let (answer, warnings) = scope(Running::default(), run).await;
         let answer = answer.map_err(|error| match error {

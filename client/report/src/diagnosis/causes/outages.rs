@@ -20,7 +20,7 @@ pub(super) fn outage(case: Case<'_>) -> Outcome<Option<Link>> {
     }
     let (samples, own) = (case.widened(0, 1).range.condition(), case.nodes().condition_on("id"));
     let sql = format!(
-        "SELECT received_at FROM history.nodes WHERE {samples} AND {own} AND status IN ('stale', 'down') ORDER BY sample_id LIMIT 1"
+        "SELECT received_at FROM history.nodes WHERE {samples} AND {own} AND status IN ('stale', 'stopped', 'down') ORDER BY sample_id LIMIT 1"
     );
     let absence = case.query("Outages", sql)?;
     Ok(absence
@@ -38,7 +38,7 @@ fn read_log(case: Case<'_>, explanation: Explanation) -> Outcome<Explanation> {
     if case.logged(&[""])?.is_none() {
         return Ok(explanation.advise(format!("Read the log of {} on its host.", case.node)));
     }
-    let select = "time, severity, message FROM cluster_database_log";
+    let select = "time, severity, message FROM last_known.database_log";
     Ok(explanation.inspect(case, "Read the server's last messages.", select, "ORDER BY time DESC LIMIT 50"))
 }
 

@@ -85,7 +85,7 @@ macro_rules! signals {
 }
 
 signals! {
-    ABSENT = "absent", Down, Nodes, ANY, "IF(status IN ('stale', 'down') AND expects_pushes, 1, 0)";
+    ABSENT = "absent", Down, Nodes, ANY, "IF(status IN ('stale', 'stopped', 'down') AND expects_pushes, 1, 0)";
     UNREADABLE = "unreadable", Down, Sources, ANY, "IF(state = 'failing', 1, 0)";
     LIFECYCLE = "lifecycle", Crash, Events, ANY, "1";
     REFUSED = "refused", Connections, Status, RARE_FAILURES, RefusedConnections;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use unum_host::Program;
 use unum_host::collect::HostTables;
@@ -142,7 +143,7 @@ impl Node {
             }
         };
         let mut schedule = Schedule::new(interval, Offset::random(), start);
-        let (mut subscription, mut request) = (None, None);
+        let (mut subscription, mut request, mut presence) = (None, None, JoinSet::new());
         for turn in u64::from(self.number).. {
             let (started, current) = (Instant::now(), level.lock().clone());
             schedule.advance(started);
@@ -150,6 +151,9 @@ impl Node {
             schedule.set_pace(self.publisher.pace());
             let next_at = if result.is_ok() {
                 subscription.get_or_insert_with(|| self.publisher.on_config(apply.clone()));
+                if presence.is_empty() {
+                    presence.spawn(self.publisher.hold_presence(|| {}));
+                }
                 drop(request.take());
                 schedule.due()
             } else {

@@ -11,6 +11,7 @@ use unum_proto::model::{
 
 use super::*;
 use crate::change::CatalogChange;
+use crate::tables::columnar::Rows;
 use crate::tables::columnar::chunks::{chunks, whole_column};
 use crate::tables::columnar::cluster_schema;
 use crate::{Command, Outcome, Proposal};
@@ -68,7 +69,9 @@ fn columns(state: &State) -> Vec<ArrayRef> {
     let column = |position| {
         let parts: Vec<_> = chunks(state, table).map(|chunk| chunk.column(position)).collect();
         let joined = arrow::compute::concat(&Vec::from_iter(parts.iter().map(AsRef::as_ref))).unwrap();
-        whole_column(state, table, position).inspect(|whole| assert_eq!(whole, &joined)).unwrap_or(joined)
+        whole_column(state, table, position, Rows::LastKnown)
+            .inspect(|whole| assert_eq!(whole, &joined))
+            .unwrap_or(joined)
     };
     (0..cluster_schema(table).fields().len()).map(column).collect()
 }

@@ -9,17 +9,18 @@
 //! The cache is not replicated state: the assignment of nodes to chunks has no meaning and is not hashed.
 
 use std::borrow::Cow;
-use std::ops::Bound;
+use std::ops::{Add, Bound};
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayRef, AsArray};
-use arrow::compute::concat;
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::compute::{concat, filter};
 use imbl::OrdMap;
 use unum_proto::model::NodeKey;
 
+use super::statuses::{NodeCounts, Rows, Statuses};
 use super::{build_column, columns, node_columns, provenance_at};
 use crate::tables::stored::first_string;
-use crate::{Hashed, NodeStatus, PackedRun, Pieces, Snapshot, State, Table};
+use crate::{Hashed, PackedRun, Pieces, Snapshot, State, Table};
 
 /// The maximum number of nodes in a chunk before it is split. This bounds how much the next query must rebuild after a
 /// push.
@@ -54,7 +55,7 @@ pub struct Chunk {
     /// Whether the chunk consists of one node whose rows are already stored by column. Such a chunk caches nothing.
     is_columnar: bool,
     rows: OnceLock<usize>,
-    nodes_up: OnceLock<usize>,
+    statuses: OnceLock<Arc<Statuses>>,
     columns: Columns<Column>,
 }
 
@@ -99,8 +100,8 @@ enum Bounds {
     NotText,
 }
 
-/// A column concatenated across all chunks, or `None` if it must be read by chunk.
-type WholeColumn = OnceLock<Option<ArrayRef>>;
+/// A column concatenated across all chunks, for each kind of [`Rows`], or `None` if it must be read by chunk.
+type WholeColumn = [OnceLock<Option<ArrayRef>>; 2];
 
 type Snapshots = OrdMap<NodeKey, Arc<Hashed<Snapshot>>>;
 
@@ -161,8 +162,8 @@ impl Chunks {
     pub fn repeated(&mut self, node: &NodeKey, changed: impl Iterator<Item = usize> + Clone) {
         self.whole = Arc::new(self.whole.without(changed.clone()));
         let Some((first, chunk)) = self.covering(node) else { return };
-        let (rows, nodes_up) = (chunk.rows.clone(), chunk.nodes_up.clone());
-        let again = Chunk { rows, nodes_up, columns: chunk.columns.without(changed), ..*chunk };
+        let (rows, statuses) = (chunk.rows.clone(), chunk.statuses.clone());
+        let again = Chunk { rows, statuses, columns: chunk.columns.without(changed), ..*chunk };
         self.by_first.insert(first, Arc::new(again));
     }
 
@@ -296,16 +297,32 @@ impl<'a> ChunkView<'a> {
         }
     }
 
-    /// The chunk's node counts, as (up, total).
-    pub fn nodes(&self) -> (usize, usize) {
-        let table = Some(self.table.schema.name.as_str());
-        let is_up =
-            |node: &NodeKey| self.state.nodes.get(node).is_some_and(|node| node.status_of(table) == NodeStatus::Up);
-        if self.chunk.is_columnar {
-            return (is_up(self.first).into(), 1);
+    fn with_statuses<T>(&self, read: impl FnOnce(&Statuses) -> T) -> T {
+        let build = || Statuses::of(self.state, self.table, self.nodes_covered().map(|(node, _)| node));
+        match self.chunk.is_columnar {
+            true => read(&build()),
+            false => read(self.chunk.statuses.get_or_init(|| Arc::new(build()))),
         }
-        let up = self.chunk.nodes_up.get_or_init(|| self.nodes_covered().filter(|(node, _)| is_up(node)).count());
-        (*up, self.chunk.nodes)
+    }
+
+    /// Whether each of the chunk's rows is among `rows`, unless all are.
+    pub fn selection(&self, rows: Rows) -> Option<BooleanArray> {
+        match rows {
+            Rows::Running => self.with_statuses(|statuses| statuses.is_running.clone()),
+            Rows::LastKnown => None,
+        }
+    }
+
+    /// The number of the chunk's rows that are among `rows`.
+    pub fn count(&self, rows: Rows) -> usize {
+        self.selection(rows).map_or_else(|| self.rows(), |selection| selection.true_count())
+    }
+
+    /// Like [`Self::columns`], with only `rows`.
+    pub fn selected_columns(&self, positions: &[usize], rows: Rows) -> Vec<ArrayRef> {
+        let columns = self.columns(positions);
+        let Some(selection) = self.selection(rows) else { return columns };
+        columns.iter().map(|column| filter(column, &selection).expect("a selection has each row")).collect()
     }
 
     /// Some columns of `cluster_T`.
@@ -363,12 +380,13 @@ impl<'a> ChunkView<'a> {
 
 /// One column of `cluster_T` across all nodes. Returns `None` if it must be read by chunk, because it is too
 /// large or some nodes are stored by column.
-pub fn whole_column(state: &State, table: &Table, position: usize) -> Option<ArrayRef> {
+pub fn whole_column(state: &State, table: &Table, position: usize, rows: Rows) -> Option<ArrayRef> {
     let build = || {
         if table.columnar.by_first.values().any(|chunk| chunk.is_columnar) {
             return None;
         }
-        let parts: Vec<ArrayRef> = chunks(state, table).map(|chunk| chunk.column(position)).collect();
+        let parts: Vec<ArrayRef> =
+            chunks(state, table).flat_map(|chunk| chunk.selected_columns(&[position], rows)).collect();
         match parts.as_slice() {
             [] => Some(build_column(state, table, position, std::iter::empty())),
             [only] => Some(Arc::clone(only)),
@@ -376,7 +394,7 @@ pub fn whole_column(state: &State, table: &Table, position: usize) -> Option<Arr
             _ => concat(&parts.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>()).ok(),
         }
     };
-    table.columnar.whole.get(table, position).get_or_init(build).clone()
+    table.columnar.whole.get(table, position)[rows as usize].get_or_init(build).clone()
 }
 
 /// The nodes that pushed strings to a column, as opposed to values that are converted to its type.
@@ -396,15 +414,23 @@ pub fn nodes_with_strings<'a>(
 }
 
 /// The number of rows in `cluster_T`.
-pub fn rows(state: &State, table: &Table) -> usize {
-    chunks(state, table).map(|chunk| chunk.rows()).sum()
+pub fn rows(state: &State, table: &Table, rows: Rows) -> usize {
+    chunks(state, table).map(|chunk| chunk.count(rows)).sum()
 }
 
-/// The number of nodes that publish a table, as (up, total).
-pub fn nodes(state: &State, table: &Table) -> (usize, usize) {
-    chunks(state, table)
-        .map(|chunk| chunk.nodes())
-        .fold((0, 0), |(up, all), (more_up, more)| (up + more_up, all + more))
+/// The nodes that publish a table.
+pub fn nodes(state: &State, table: &Table) -> NodeCounts {
+    let counts = chunks(state, table).map(|chunk| chunk.with_statuses(|statuses| statuses.counts));
+    counts.fold(NodeCounts::default(), Add::add)
+}
+
+/// Those of a table's nodes that are not up and pass `is_wanted`, in order.
+pub fn nodes_not_up(state: &State, table: &Table, is_wanted: &dyn Fn(&NodeKey) -> bool) -> Vec<NodeKey> {
+    let mut nodes = Vec::new();
+    for chunk in chunks(state, table) {
+        chunk.with_statuses(|statuses| nodes.extend(statuses.not_up.iter().filter(|node| is_wanted(node)).cloned()));
+    }
+    nodes
 }
 
 #[cfg(test)]

@@ -7,22 +7,24 @@
 
 mod cell;
 pub mod chunks;
+mod statuses;
 
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray, new_null_array};
 use arrow::datatypes::{DataType as ArrowType, Field, Schema, SchemaRef, TimeUnit};
 pub use cell::{build, converted, narrowed};
+pub use statuses::{NodeCounts, Rows};
 use unum_proto::model::{DataType, NodeKey, TableName, TableSchema, ValueRef};
 
 use crate::{PackedRun, Provenance, Snapshot, State, Table};
 
 /// The provenance columns, which describe each row's origin. Each is appended to `cluster_T`, unless the table has its
-/// own column of that name.
-const PROVENANCE: [(&str, DataType, &str); 6] = [
+/// own column of that name. `node_status` is appended only in place of `status`.
+const PROVENANCE: [(&str, DataType, &str); 7] = [
     ("node_type", DataType::Text, "Type of the node that pushed the row"),
     ("node_id", DataType::Text, "ID of the node that pushed the row"),
-    ("status", DataType::Text, "Status of the node: up, stale or down"),
+    ("status", DataType::Text, STATUS_COMMENT),
     ("collected_at", DataType::Timestamp, "Time at which the node last collected the row (node clock)"),
     (
         "received_at",
@@ -30,7 +32,10 @@ const PROVENANCE: [(&str, DataType, &str); 6] = [
         "Time at which the leader last received the row (leader clock); may lag by a few seconds for unchanged rows",
     ),
     ("revision", DataType::UInt64, "Revision at which the row became visible"),
+    ("node_status", DataType::Text, STATUS_COMMENT),
 ];
+
+const STATUS_COMMENT: &str = "Status of the node: up, stale, stopped or down";
 
 /// The key under which a field's metadata has the column's comment.
 pub const COMMENT: &str = "comment";
@@ -57,12 +62,19 @@ fn own_fields(schema: &TableSchema) -> impl Iterator<Item = Field> + '_ {
 }
 
 fn provenance(schema: &TableSchema) -> impl Iterator<Item = (&'static str, DataType, &'static str)> + Clone + '_ {
-    PROVENANCE.into_iter().filter(|(name, ..)| schema.position(name).is_none())
+    let is_needed = |name: &str| name != "node_status" || schema.position("status").is_some();
+    PROVENANCE.into_iter().filter(move |(name, ..)| schema.position(name).is_none() && is_needed(name))
 }
 
 /// Whether the catalog adds a column of this name to `cluster_T`.
 pub fn is_provenance(table: &Table, column: &str) -> bool {
     provenance(&table.schema).any(|(name, ..)| name == column)
+}
+
+/// The positions in `cluster_T` of the node's type, ID and status. A table's own column can hide each.
+pub fn node_positions(schema: &TableSchema) -> [Option<usize>; 3] {
+    const NAMES: [&[&str]; 3] = [&["node_type"], &["node_id"], &["status", "node_status"]];
+    NAMES.map(|names| positions(schema, names).next())
 }
 
 /// The positions of `collected_at` and `received_at` in `cluster_T`.
@@ -169,7 +181,7 @@ fn provenance_cell<'a>(
     match name {
         "node_type" => ValueRef::Text(node.node_type.as_str()),
         "node_id" => ValueRef::Text(node.id.as_str()),
-        "status" => state
+        "status" | "node_status" => state
             .nodes
             .get(node)
             .map_or(ValueRef::Null, |node| ValueRef::Text(node.status_of(Some(table.as_str())).as_str())),

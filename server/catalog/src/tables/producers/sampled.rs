@@ -11,7 +11,7 @@ use unum_proto::model::{Column, DataType, NodeKey, PackedRowsBuilder, TableName,
 use unum_proto::stored::{EndedRows, Producer};
 
 use super::ended::rows_of;
-use crate::{Hashed, KnownSchema, NodeStatus, Provenance, Snapshot, State, StoredRows, Table};
+use crate::{Hashed, KnownSchema, Provenance, Snapshot, State, StoredRows, Table};
 
 /// The name of the added column. Pushes cannot use it, because `cluster_T` adds a column of that name.
 pub const MARK_COLUMN: &str = "revision";
@@ -73,12 +73,10 @@ impl State {
             .is_some_and(|keys| !keys.counters.is_empty())
     }
 
-    /// Whether a node has become stale or down since the sample before this one.
+    /// Whether a node has fallen silent since the sample before this one.
     fn fell_silent(&self, node: &NodeKey, sample: u64) -> bool {
         let previous_us = self.history().sample(sample.saturating_sub(1)).map_or(i64::MIN, |previous| previous.at_us);
-        self.nodes.get(node).is_some_and(|node| {
-            matches!(node.status, NodeStatus::Stale | NodeStatus::Down) && node.status_since_us >= previous_us
-        })
+        self.nodes.get(node).is_some_and(|node| node.status.is_silent() && node.status_since_us >= previous_us)
     }
 
     /// What a sample stores for a table, if that differs from the table itself. It copies the rows.

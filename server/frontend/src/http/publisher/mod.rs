@@ -1,6 +1,7 @@
 //! `/v1/ingest` and `/v1/config`: the gRPC services of those names as JSON, for long-running publishers.
 
 mod cell;
+mod presence;
 mod replies;
 mod requests;
 mod settings;
@@ -30,6 +31,7 @@ use super::push::memory::Pool;
 use super::query::REVISION;
 use super::request::{drain, whole};
 use crate::connections::SharedSlots;
+use crate::mysql::error::{Failure, TOO_MANY};
 use crate::overload::{self, Overload};
 use crate::publishing::Publishing;
 
@@ -45,7 +47,7 @@ struct PublisherApi {
     publishing: Publishing,
     pool: Arc<Pool>,
     overload: Overload,
-    /// The gRPC port's connection slots, which streams of settings use.
+    /// The gRPC port's connection slots, which streams use.
     client_slots: SharedSlots,
     /// Ends those streams on shutdown.
     stop: CancellationToken,
@@ -64,6 +66,7 @@ pub(super) fn routes(
         .route("/v1/ingest/register", post(register))
         .route("/v1/ingest/publish", post(publish).layer(with_pace))
         .route("/v1/ingest/release", post(release))
+        .route("/v1/ingest/presence", post(presence::open).layer(middleware::map_response(without_keep_alive)))
         .route("/v1/config/read", post(settings::read))
         .route("/v1/config/watch", post(settings::watch).layer(middleware::map_response(without_keep_alive)))
         .route("/v1/config/report", post(report))
@@ -84,7 +87,7 @@ async fn slow_down_retries(State(overload): State<Overload>, mut response: Respo
     response
 }
 
-/// A stream of settings holds its connection's slot, and gives it up when it ends.
+/// A stream holds its connection's slot, and gives it up when it ends.
 async fn without_keep_alive(mut response: Response) -> Response {
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
@@ -190,6 +193,10 @@ async fn report(
     let request: requests::Reports = parse(&call.body)?;
     api.publishing.report(&call.who, request.into()).await?;
     Ok(respond(&json!({})))
+}
+
+fn too_many_connections(message: String) -> Problem {
+    Problem::new(StatusCode::TOO_MANY_REQUESTS, Failure { code: TOO_MANY.0, state: TOO_MANY.1, message })
 }
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {

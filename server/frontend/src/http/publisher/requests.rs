@@ -61,11 +61,28 @@ pub(super) struct Release {
     epoch: u64,
     #[serde(default)]
     remove: bool,
+    #[serde(default)]
+    stopped: bool,
 }
 
 impl From<Release> for wire::ReleaseRequest {
-    fn from(Release { node, epoch, remove }: Release) -> Self {
-        Self { node: Some(node.into()), epoch, remove }
+    fn from(Release { node, epoch, remove, stopped }: Release) -> Self {
+        Self { node: Some(node.into()), epoch, remove, stopped }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Presence {
+    node: NodeKey,
+    epoch: u64,
+    stream: u64,
+    local_address: String,
+}
+
+impl From<Presence> for wire::PresenceRequest {
+    fn from(Presence { node, epoch, stream, local_address }: Presence) -> Self {
+        Self { node: Some(node.into()), epoch, stream, local_address }
     }
 }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Extension, Request, State};
-use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
@@ -20,12 +19,11 @@ use unum_proto::pki::sealed_secret::{OpeningKey, Sealed};
 use unum_proto::wire;
 use unum_raft::ProposeError;
 
-use super::{PublisherApi, parse, requests, respond};
+use super::{PublisherApi, parse, requests, respond, too_many_connections};
 use crate::connections::SlotHandle;
 use crate::http::auth::Caller;
 use crate::http::events::ACCEL_BUFFERING;
 use crate::http::problem::Problem;
-use crate::mysql::error::{Failure, TOO_MANY};
 
 /// An idle stream sends an empty line this often, so that both ends and any proxy can tell that it is alive.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
@@ -65,9 +63,7 @@ pub(super) async fn watch(
     let request =
         wire::ConfigWatchRequest { node: Some((&recipient.node).into()), sealing_key, in_memory, reverts: false };
     let desired = api.publishing.watch(call.who.clone(), request).await?;
-    let evicted = connection.move_to(&api.client_slots).map_err(|message| {
-        Problem::new(StatusCode::TOO_MANY_REQUESTS, Failure { code: TOO_MANY.0, state: TOO_MANY.1, message })
-    })?;
+    let evicted = connection.move_to(&api.client_slots).map_err(too_many_connections)?;
 
     let lines = Lines { api: Arc::clone(&api), who: call.who.clone(), recipient, desired, connection };
     let lines =

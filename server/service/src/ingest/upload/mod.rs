@@ -193,6 +193,9 @@ impl UploadService {
         let mut receipt = Receipt::default();
         for mut push in upload.parts {
             push.epoch = epoch;
+            if upload.part_count > 1 {
+                push.node.labels.insert(NodeDescription::SINGLE_PUSH_LABEL.to_owned(), "true".to_owned());
+            }
             if let Some(key) = upload.key.filter(|_| push.sequence == upload.part_count) {
                 recent.add(key, started_at);
             }

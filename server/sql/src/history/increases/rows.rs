@@ -86,7 +86,7 @@ fn step_value<'a>(selection: &Selection, part: &'a Part, step: usize, origin: Or
     Some(match origin {
         Origin::NodeType => ValueRef::Text(part.node.node_type.as_str()),
         Origin::NodeId => ValueRef::Text(part.node.id.as_str()),
-        Origin::Status => ValueRef::Text(part.readings[step]?.status.as_str()),
+        Origin::Status | Origin::NodeStatus => ValueRef::Text(part.readings[step]?.status.as_str()),
         Origin::SampleId => ValueRef::UInt64(samples[step].id),
         Origin::SampledAt => ValueRef::Timestamp(samples[step].at_us),
         Origin::PreviousSampleId => ValueRef::UInt64(samples[step.checked_sub(1)?].id),

@@ -24,7 +24,7 @@ use crate::history::functions::is_stored;
 use crate::history::history_error;
 use crate::history::origin::Origin;
 use crate::history::pruning::Pruning;
-use crate::history::request::{Request, StaleNodes, is_silent};
+use crate::history::request::{Request, StaleNodes};
 use crate::history::samples::time;
 use crate::history::table::Function;
 use crate::history::timeline::arrow_failed;
@@ -226,7 +226,7 @@ impl Scanner {
 
     fn consume(&mut self, part: Option<Part>) -> Result<(), Error> {
         if let Some(part) = &part
-            && part.readings.iter().flatten().any(|reading| is_silent(reading.status))
+            && part.readings.iter().flatten().any(|reading| reading.status.is_silent())
         {
             self.stale.warn(&part.node, self.request.table.name.as_str());
         }

@@ -33,7 +33,6 @@ const NODE_LABELS: usize = 4;
 const NODE_INCREASES: usize = 5;
 
 /// Derived files store a node's status as an index into this list, so its order must not change.
-const STATUSES: [NodeStatus; 4] = [NodeStatus::Up, NodeStatus::Stale, NodeStatus::Down, NodeStatus::Removed];
 
 const READING_COLUMNS: [(&str, ArrowType); 2] = [("$status", ArrowType::UInt64), ("$collected_at", ArrowType::Int64)];
 const SERIES_COLUMNS: [(&str, ArrowType); 2] = [("$hash", ArrowType::UInt64), ("$presence", ArrowType::UInt64)];
@@ -84,7 +83,7 @@ impl PartWriter {
         let mut series = vec![Vec::new(); NODE_INCREASES + 1];
         let status = |reading: &Option<Reading>| {
             let status = reading.as_ref()?.status;
-            STATUSES.iter().position(|known| *known == status).map(|position| position as u64)
+            NodeStatus::ALL.iter().position(|known| *known == status).map(|position| position as u64)
         };
         let times = part.readings.iter().map(|reading| reading.map(|reading| reading.collected_at_us));
         series[READINGS] = vec![
@@ -184,7 +183,7 @@ impl PartReader {
     pub(super) fn read(&mut self, node: &NodeKey, known: Option<&HashSet<u64>>) -> Result<Option<Part>, Error> {
         let columns = self.readings.read(node).map_err(history_error)?;
         let reading = |(status, at_us): (&u64, Option<i64>)| {
-            Some(Reading { collected_at_us: at_us?, status: *STATUSES.get(*status as usize)? })
+            Some(Reading { collected_at_us: at_us?, status: *NodeStatus::ALL.get(*status as usize)? })
         };
         let readings = numbers(&columns[0]).iter().zip(columns[1].as_primitive::<Int64Type>());
         let readings: Vec<Option<Reading>> = readings.map(reading).collect();

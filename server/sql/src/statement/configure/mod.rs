@@ -147,7 +147,7 @@ pub fn settings_read(condition: Option<&Expr>) -> Result<Select, Error> {
         select.selection = condition.cloned();
     }
     complexity::check_reads(&statement)?;
-    Ok(Select::metadata(statement))
+    Ok(Select { reads_last_known: true, ..Select::metadata(statement) })
 }
 
 /// Builds the query that reports a change's progress.

@@ -2,6 +2,7 @@
 //!
 //! Neither reads a pushed row. Unlike `cluster_T`, they cover nodes without rows, and tables with their own `status`.
 
+use unum_catalog::tables::columnar::{Rows, chunks};
 use unum_catalog::{NodeStatus, Snapshot, Table};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::{NodeKey, Row};
@@ -34,15 +35,18 @@ impl Freshness {
 typed_rows! {
     const TABLE_COLUMNS;
     fn table_row(view: &ReadContext, table: &Table) {
-        let all: Vec<_> = table.snapshots.iter().map(|(key, snapshot)| Freshness::of(view, table, key, snapshot)).collect();
-        let stale = all.iter().filter(|own| matches!(own.status, NodeStatus::Stale | NodeStatus::Down)).count();
+        let rows = view.rows_in(INFORMATION_SCHEMA);
+        let has_stopped = |key: &NodeKey| view.state.nodes.get(key).is_some_and(|node| view.state.has_ended_cleanly(node));
+        let counted = table.snapshots.iter().filter(|(key, _)| rows == Rows::LastKnown || !has_stopped(key));
+        let all: Vec<_> = counted.map(|(key, snapshot)| Freshness::of(view, table, key, snapshot)).collect();
+        let stale = all.iter().filter(|own| own.status.is_silent()).count();
         let times = || all.iter().map(|own| own.received_at_us);
     }
     "table_name": Text, "Table name; query cluster_<name> for the rows of all nodes" => table.schema.name.as_str();
     "kind": Text, "built-in if Unum defines a table of this name, otherwise custom" => kind(view, table);
-    "nodes": UInt64, "Number of nodes that push the table" => all.len() as u64;
+    "nodes": UInt64, "Number of nodes that push the table, without those that have stopped cleanly" => all.len() as u64;
     "stale_nodes": UInt64, "Number of those nodes whose rows are stale or down" => stale as u64;
-    "row_count": UInt64, "Total number of rows across all nodes" => table.rows() as u64;
+    "row_count": UInt64, "Number of rows in cluster_<name>" => chunks::rows(&view.state, table, rows) as u64;
     "oldest_received_at": Timestamp, "Earliest received_at in node_tables" => times().min();
     "newest_received_at": Timestamp, "Latest received_at in node_tables" => times().max();
 }

@@ -2,7 +2,9 @@
 
 use unum_catalog::Node;
 use unum_catalog::access::AUDIT_TABLE;
-use unum_proto::model::{DataType, Row, TableName, Value};
+use unum_catalog::tables::columnar::Rows;
+use unum_dialect::syntax::names::INFORMATION_SCHEMA;
+use unum_proto::model::{CONFIG_TABLE, DataType, Row, TableName, Value};
 use unum_proto::schemas;
 
 use crate::tables::read_context::{Columns, ReadContext, RowIter};
@@ -60,7 +62,7 @@ pub const fn mapped<const N: usize>(mapping: [Mapping; N], pushed: Columns) -> [
     columns
 }
 
-/// Projects all nodes' rows of the pushed table `name` onto `columns`. TYPE and INSTANCE come from the node.
+/// Projects the nodes' rows of the pushed table `name` onto `columns`. TYPE and INSTANCE come from the node.
 pub fn rows(view: &ReadContext, name: &str, columns: Columns) -> Vec<Row> {
     mapped_rows(view, name, columns, &[]).collect()
 }
@@ -75,6 +77,9 @@ pub fn mapped_rows<'a>(view: &'a ReadContext, name: &str, columns: &[Column], ma
     };
     let columns: Vec<(Column, Option<usize>)> = columns.iter().map(|column| (*column, position(column))).collect();
     let nodes = table.snapshots.keys().filter_map(move |key| view.state.nodes.get(key));
+    // Configuration statements also concern nodes that will start again.
+    let has_all = view.rows_in(INFORMATION_SCHEMA) == Rows::LastKnown || name == CONFIG_TABLE;
+    let nodes = nodes.filter(move |node| has_all || !view.state.omits_rows(node, table));
     let rows = nodes.flat_map(move |node| table.node_rows(&node.description.key).map(move |row| (node, row.to_row())));
     Box::new(rows.map(move |(node, row)| {
         let value = |&((name, data_type, _), position): &(Column, Option<usize>)| match name {

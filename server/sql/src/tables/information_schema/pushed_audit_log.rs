@@ -23,7 +23,7 @@ const COLUMNS: Columns = &[
     ("times", DataType::UInt64, "As pushed"),
     ("node_type", DataType::Text, "Type of the node that pushed the row"),
     ("node_id", DataType::Text, "ID of the node that pushed the row"),
-    ("status", DataType::Text, "Status of the node: up, stale or down"),
+    ("status", DataType::Text, "Status of the node: up, stale, stopped or down"),
     ("collected_at", DataType::Timestamp, "Time at which the node collected the row (node clock)"),
     ("received_at", DataType::Timestamp, "Time at which the leader received the row (leader clock)"),
     ("revision", DataType::UInt64, "Revision at which the row became visible"),

@@ -1,7 +1,6 @@
 //! `information_schema.tables`: all tables (MySQL-compatible).
 
 use unum_dialect::syntax::names::{CATALOG, DEFAULT_SCHEMA, INFORMATION_SCHEMA, listed_name};
-use unum_proto::model::NodeKey;
 use unum_proto::model::typed::Null;
 use unum_proto::typed_rows;
 
@@ -9,8 +8,8 @@ use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTab
 
 typed_rows! {
     const COLUMNS;
-    fn row(own: &NodeKey, table: &Listed<'_>) {
-        let rows = table.rows(own);
+    fn row(view: &ReadContext, table: &Listed<'_>) {
+        let rows = table.rows(view);
         // Report tables outside `information_schema` as BASE TABLE, so that tools list them where users expect.
         let kind = if table.schema == INFORMATION_SCHEMA { "SYSTEM VIEW" } else { "BASE TABLE" };
         let is_view = table.definition().is_some();
@@ -30,7 +29,7 @@ typed_rows! {
     "DATA_FREE": UInt64, "Always 0" => 0u64;
     "AUTO_INCREMENT": UInt64, "Always NULL" => Null;
     "CREATE_TIME": Timestamp, "Always NULL" => Null;
-    "UPDATE_TIME": Timestamp, "Time of the last push that changed the rows" => table.received_at_us(own);
+    "UPDATE_TIME": Timestamp, "Time of the last push that changed the rows" => table.received_at_us(&view.own);
     "CHECK_TIME": Timestamp, "Always NULL" => Null;
     "TABLE_COLLATION": Text, "Always utf8mb4_bin" => "utf8mb4_bin";
     "CHECKSUM": UInt64, "Always NULL" => Null;
@@ -53,7 +52,7 @@ fn average(bytes: Option<u64>, rows: Option<u64>) -> Option<u64> {
 }
 
 pub(super) fn rows<'a>(view: &'a ReadContext, equalities: &[(usize, String)]) -> RowIter<'a> {
-    Box::new(listed(view, &TABLE, equalities).into_iter().map(|table| row(&view.own, &table)))
+    Box::new(listed(view, &TABLE, equalities).into_iter().map(|table| row(view, &table)))
 }
 
 /// The tables that `scanned` describes. A table with two names has the one that the query looks up.

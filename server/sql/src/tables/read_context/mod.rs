@@ -8,14 +8,14 @@ mod view_columns;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
-use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::tables::columnar;
-use unum_catalog::tables::columnar::chunks;
-use unum_catalog::{Hashed, Node, NodeStatus, State, Table};
-use unum_dialect::syntax::names::{ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, cluster_table, listed_name};
+use unum_catalog::tables::columnar::{Rows, chunks};
+use unum_catalog::{Hashed, State, Table};
+use unum_dialect::syntax::names::{
+    ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, LAST_KNOWN, listed_name, system_schema, table_of_all_nodes,
+};
 use unum_dialect::variables::Context;
-use unum_proto::model::limits::SESSION_WARNINGS_MAX;
-use unum_proto::model::{CLUSTER_PREFIX, Diagnostic, DiagnosticCode, NodeKey, QueryId, SqlSession, TableName};
+use unum_proto::model::{CLUSTER_PREFIX, NodeKey, QueryId, SqlSession, TableName};
 use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -24,9 +24,9 @@ pub use self::display::{SHOWN_AS, column_type, type_name};
 pub use self::live::{AlarmRow, Live, ReplicaRow};
 pub use self::system_table::{Columns, Reads, RowIter, SystemTable};
 pub(crate) use self::view_columns::stored_type;
-use super::collectors::lacks_result;
-use super::information_schema::pushed_audit_log;
+pub use super::coverage::Coverage;
 use super::reader::Reader;
+use super::unum::nodes;
 use crate::Application;
 use crate::Limits;
 use crate::history::HistoryTable;
@@ -52,17 +52,6 @@ pub struct ReadContext {
     pub limits: Limits,
     /// Determines which tables and columns the user can see.
     pub reader: Reader,
-}
-
-/// The status of the nodes that a result's rows come from.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Coverage {
-    /// How many of `nodes_total` are up.
-    pub nodes_up: u32,
-    /// Nodes with rows in the tables that were read, and those that owe a collector its result.
-    pub nodes_total: u32,
-    /// Warnings about the result, such as stale nodes.
-    pub warnings: Vec<Diagnostic>,
 }
 
 /// The object that a table name resolves to.
@@ -122,11 +111,14 @@ impl Listed<'_> {
     }
 
     /// The row count, if it is known without a scan.
-    pub(crate) fn rows(&self, own: &NodeKey) -> Option<u64> {
+    pub(crate) fn rows(&self, view: &ReadContext) -> Option<u64> {
         match self.source {
             Source::System(_) | Source::View(_) | Source::History(_) => None,
-            Source::Local(table) => Some(table.held_by(own).rows),
-            Source::Cluster(table) => Some(table.rows() as u64),
+            Source::Local(table) => Some(table.held_by(&view.own).rows),
+            Source::Cluster(table) => Some(match view.rows_in(self.schema) {
+                Rows::Running => chunks::rows(&view.state, table, Rows::Running) as u64,
+                Rows::LastKnown => table.rows() as u64,
+            }),
         }
     }
 
@@ -165,6 +157,7 @@ impl ReadContext {
     /// Copies this read context with a different catalog state and reader, keeping the statement's `NOW()` and rule.
     pub(super) fn with(&self, state: Arc<State>, mut reader: Reader) -> Self {
         reader.is_authenticated = self.reader.is_authenticated;
+        reader.rows = self.reader.rows;
         reader.now_us = self.reader.now_us;
         reader.rule.clone_from(&self.reader.rule);
         Self {
@@ -207,7 +200,12 @@ impl ReadContext {
             let source = Source::History(self.history_table(name)?);
             Some(Listed { schema: HISTORY, ..self.listed(name.to_owned(), "Rows of all samples", source) })
         });
-        system.chain(pushed).chain(views).chain(history).collect()
+        let pushed_names = self.state.tables.keys().map(TableName::as_str);
+        let last_known = [nodes::TABLE.name].into_iter().chain(pushed_names).filter_map(|name| {
+            let (comment, source) = ("Also has the nodes that no longer run", self.source(LAST_KNOWN, name)?);
+            Some(Listed { schema: LAST_KNOWN, ..self.listed(name.to_owned(), comment, source) })
+        });
+        system.chain(pushed).chain(views).chain(history).chain(last_known).collect()
     }
 
     fn listed<'a>(&'a self, name: String, comment: &str, source: Source<'a>) -> Listed<'a> {
@@ -233,29 +231,30 @@ impl ReadContext {
         }
     }
 
-    pub(crate) fn source(&self, schema: &str, name: &str) -> Option<Source<'_>> {
+    /// The system table with this name, whether or not the reader may see it.
+    pub(crate) fn system_table(&self, schema: &str, name: &str) -> Option<&'static SystemTable> {
         // Compare the table name before the schema, because most names differ in length and so need no byte comparison.
-        if let Some(table) =
-            crate::system_tables(self.application).find(|table| table.name == name && table.schema == schema)
-        {
+        crate::system_tables(self.application).find(|table| table.name == name && table.schema == system_schema(schema))
+    }
+
+    pub(crate) fn source(&self, schema: &str, name: &str) -> Option<Source<'_>> {
+        if let Some(table) = self.system_table(schema, name) {
             return table.is_seen_by(&self.reader).then_some(Source::System(table));
         }
         if schema == HISTORY {
             let analysis = self.analysis_call(name).map(|call| Source::System(call.result));
             return analysis.or_else(|| self.history_table(name).map(Source::History));
         }
-        if schema != DEFAULT_SCHEMA {
-            return None;
-        }
         // A view takes precedence over a table that is later pushed under the same name. That table's rows are still
         // available in `cluster_T`.
-        if let Some(definition) = self.state.view(name) {
+        if let Some(definition) = self.stored_view(schema, name) {
             return Some(Source::View(definition));
         }
         let pushed = |name: &str| self.table_or_columns(&name.parse::<TableName>().ok()?);
-        match cluster_table(name) {
+        match table_of_all_nodes(schema, name) {
             Some(pushed_as) => pushed(pushed_as).map(Source::Cluster),
-            None => pushed(name).map(Source::Local),
+            None if schema == DEFAULT_SCHEMA => pushed(name).map(Source::Local),
+            None => None,
         }
     }
 
@@ -282,81 +281,5 @@ impl ReadContext {
     /// Whether the table exists and the user can see it.
     pub fn has_table(&self, schema: &str, name: &str) -> bool {
         self.source(schema, name).is_some()
-    }
-
-    /// The nodes with rows in these tables, and those whose result of a collector is missing from them, in order.
-    pub(crate) fn nodes_of<'a>(&self, tables: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<&NodeKey> {
-        let mut nodes: Vec<&NodeKey> = Vec::new();
-        for (schema, name) in tables {
-            if let Some(collector) = self.collector_of(schema, name) {
-                let missing = self.state.nodes.iter().filter(|(_, node)| lacks_result(&self.state, collector, node));
-                nodes.extend(missing.map(|(key, _)| key));
-            }
-            match self.source(schema, name) {
-                // The audit entries of a removed replica are final, not stale.
-                Some(Source::Cluster(table)) if table.schema.name.as_str() == AUDIT_TABLE => {
-                    nodes.extend(table.snapshots.keys().filter(|node| self.state.is_there(node)));
-                }
-                Some(Source::Cluster(table)) => nodes.extend(table.snapshots.keys()),
-                Some(Source::Local(table)) => {
-                    nodes.extend(table.snapshots.get_key_value(&self.own).map(|(key, _)| key))
-                }
-                Some(Source::System(table)) => match table.reads {
-                    Reads::Nothing => {}
-                    Reads::Nodes => nodes.extend(self.state.nodes.keys()),
-                    Reads::Pushed(AUDIT_TABLE) => nodes.extend(pushed_audit_log::nodes(self)),
-                    Reads::Pushed(name) => {
-                        let pushed = name.parse::<TableName>().ok().and_then(|name| self.table(&name));
-                        nodes.extend(pushed.iter().flat_map(|table| table.snapshots.keys()));
-                    }
-                },
-                Some(Source::View(_) | Source::History(_)) | None => {}
-            }
-            // The keys of each table are sorted, and this sort merges such runs in linear time.
-            nodes.sort();
-            nodes.dedup();
-        }
-        nodes
-    }
-
-    /// The node counts and warnings for a result that reads these tables.
-    pub(crate) fn coverage(&self, tables: &[(&str, &str)]) -> Coverage {
-        let (nodes_up, nodes_total) = self.nodes_read(tables);
-        let mut warnings = self.local_table_warnings(tables);
-        let findings = self.finding_warnings(tables).into_iter();
-        warnings.extend(findings.map(|message| Diagnostic::new(DiagnosticCode::FindingsIncomplete, message)));
-        warnings.extend(self.application.warning(self, tables));
-        warnings.extend(self.overdue_warnings(tables));
-        warnings.extend(self.truncation_warnings(tables));
-        if nodes_up != nodes_total {
-            warnings.extend(self.warnings(tables.iter().copied(), SESSION_WARNINGS_MAX - warnings.len()));
-        }
-        Coverage { nodes_up, nodes_total, warnings }
-    }
-
-    fn nodes_read(&self, tables: &[(&str, &str)]) -> (u32, u32) {
-        if let [(schema, name)] = tables
-            && let Some(Source::Cluster(table)) = self.source(schema, name)
-            && table.schema.name.as_str() != AUDIT_TABLE
-            && self.collector_of(schema, name).is_none()
-        {
-            let (up, all) = chunks::nodes(&self.state, table);
-            return (up as u32, all as u32);
-        }
-        let keys = self.nodes_of(tables.iter().copied());
-        let up = self.records_of(&keys).filter(|node| self.status_in(node, tables) == NodeStatus::Up);
-        (up.count() as u32, keys.len() as u32)
-    }
-
-    /// The records of these nodes, which must be sorted. Consecutive nodes need no search.
-    fn records_of<'a>(&'a self, keys: &'a [&NodeKey]) -> impl Iterator<Item = &'a Node> {
-        let mut following = self.state.nodes.range::<_, NodeKey>(..);
-        keys.iter().filter_map(move |key| {
-            let (found, node) = following.next().filter(|(next, _)| next == key).or_else(|| {
-                following = self.state.nodes.range::<_, NodeKey>(*key..);
-                following.next()
-            })?;
-            (found == *key).then(|| node.value())
-        })
     }
 }

@@ -94,7 +94,7 @@ pub(crate) fn record(view: &ReadContext, plan: &Plan, bound: &Arc<dyn ExecutionP
                 // The warnings about a collector's table also concern nodes that have no rows in it.
                 inputs.has_untracked |= view.collector_of(schema, name).is_some();
             }
-            Some(Source::System(table)) if std::ptr::eq(table, &raw const nodes::TABLE) => {
+            Some(Source::System(table)) if nodes::is(table) => {
                 inputs.tables.push((Tracked::Nodes, scans));
             }
             // The plan also lists the view's tables.
