@@ -118,6 +118,12 @@ impl App {
         self.runs.push(Run { process, lifetime: trace::now()..NEVER, values, stop: Some(stop) });
     }
 
+    /// Kills the processes, and starts another.
+    pub(crate) fn restart(&mut self, endpoints: &[String]) {
+        self.running().for_each(Run::kill);
+        self.start(endpoints);
+    }
+
     pub(crate) fn running(&mut self) -> impl Iterator<Item = &mut Run> {
         self.runs.iter_mut().filter(|run| run.is_running())
     }

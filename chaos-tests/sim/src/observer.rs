@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{anyhow, ensure};
 use parking_lot::Mutex;
 use unum_catalog::{Node, NodeStatus, State};
-use unum_proto::model::NodeKey;
+use unum_proto::model::{FeatureLevel, NodeKey};
 
 use crate::fleet::{NEVER, NODE_TYPE};
 use crate::trace;
@@ -23,8 +23,9 @@ pub(crate) struct NodeChange {
     pub(crate) at: Duration,
     pub(crate) key: NodeKey,
     pub(crate) node: Node,
-    /// When the replicas' last two faults ended, the latest first. A time is in the future while its fault lasts.
-    pub(crate) fault_ends: [Option<Duration>; 2],
+    pub(crate) level: FeatureLevel,
+    /// When the replicas' last fault ended. The time is in the future while the fault lasts.
+    pub(crate) fault_end: Option<Duration>,
 }
 
 /// Clones share what has been seen.
@@ -41,7 +42,7 @@ struct Seen {
     revisions: BTreeMap<u64, u64>,
     newest: Arc<State>,
     changes: Vec<NodeChange>,
-    fault_ends: [Option<Duration>; 2],
+    fault_end: Option<Duration>,
 }
 
 impl Observer {
@@ -69,12 +70,11 @@ impl Observer {
 
     /// Records the start of one replica's fault.
     pub(crate) fn begin_fault(&self) {
-        let ends = &mut self.0.lock().fault_ends;
-        *ends = [Some(NEVER), ends[0]];
+        self.0.lock().fault_end = Some(NEVER);
     }
 
     pub(crate) fn end_faults(&self) {
-        self.0.lock().fault_ends.iter_mut().flatten().for_each(|end| *end = trace::now().min(*end));
+        self.0.lock().fault_end.iter_mut().for_each(|end| *end = trace::now().min(*end));
     }
 
     /// Returns the changes since the last call.
@@ -125,7 +125,8 @@ impl Seen {
             at: trace::now(),
             key: key.clone(),
             node: node.clone(),
-            fault_ends: self.fault_ends,
+            level: self.newest.level(),
+            fault_end: self.fault_end,
         });
         Ok(())
     }

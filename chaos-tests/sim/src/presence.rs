@@ -1,12 +1,13 @@
 //! Compares the nodes' statuses with their processes.
 //!
-//! A process that runs and can reach the cluster must stay up, and keep its lease.
+//! A process that runs and can reach the cluster must stay up, and keep its lease. Its predecessor's end must not show.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::{Context as _, bail};
 use unum_catalog::{Node, NodeStatus};
-use unum_proto::model::NodeKey;
+use unum_proto::model::{FeatureLevel, NodeKey};
 
 use crate::fleet::{App, Run};
 use crate::observer::NodeChange;
@@ -17,18 +18,6 @@ const START_TIME: Duration = Duration::from_secs(2);
 /// The time that a process has to reconnect after an outage, in addition to its TTL.
 const RECONNECT_TIME: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fault {
-    /// A node left results although its publisher was healthy.
-    DroppedHolder,
-    /// A node left results while a healthy process waited for the lease of an ended one.
-    DroppedSuccessor,
-    /// A process took the lease from a healthy one.
-    DisplacedHolder,
-    /// After several faults of replicas, a node turned stale, expired or lost its lease, although its publisher was healthy.
-    HeldUp,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Presence {
     /// Each node after its last change.
@@ -36,38 +25,42 @@ pub(crate) struct Presence {
 }
 
 impl Presence {
-    /// Returns the fault that a change of one app's node shows, and its description.
-    pub(crate) fn check(&mut self, apps: &[App], change: NodeChange) -> Option<(Fault, String)> {
-        let NodeChange { at, key, node, fault_ends } = change;
-        let app = apps.iter().find(|app| app.key == key).expect("the app of an observed node");
-        let before = self.nodes.insert(key.clone(), node.clone());
-        let ttl = Duration::from_millis(node.description.ttl_ms.into());
-        let is_recent = |end: Duration| end.saturating_add(ttl + RECONNECT_TIME) > at;
-        if app.outages.iter().any(|outage| outage.start < at && is_recent(outage.end)) {
-            return None;
+    /// Fails at the first change that wrongs a healthy process.
+    pub(crate) fn check(&mut self, apps: &[App], changes: Vec<NodeChange>) -> anyhow::Result<()> {
+        for change in changes {
+            let NodeChange { at, key, node, .. } = &change;
+            let app = apps.iter().find(|app| app.key == *key).context("the observed node has no app")?;
+            let before = self.nodes.insert(key.clone(), node.clone());
+            if let Some(fault) = fault(app, before.as_ref(), &change) {
+                bail!("{key} turned {:?} in epoch {} at {at:.3?}, while {fault}", node.status, node.epoch);
+            }
         }
-
-        let is_healthy = |run: &&Run| run.lifetime.start + START_TIME < at && at < run.lifetime.end;
-        let publisher = app.publisher_of(&node);
-        let (fault, run) = if node.status == NodeStatus::Up {
-            let holder = app.publisher_of(&before?);
-            (Fault::DisplacedHolder, Some(holder).filter(|holder| holder.process != publisher.process)?)
-        } else if is_healthy(&publisher) {
-            (Fault::DroppedHolder, publisher)
-        } else {
-            (Fault::DroppedSuccessor, app.runs.iter().find(is_healthy)?)
-        };
-
-        let name = Some(run).filter(is_healthy)?.process.name();
-        let follows_two_faults = fault_ends[1].is_some_and(is_recent);
-        let is_held_up = follows_two_faults && node.status != NodeStatus::Down;
-        let fault = if is_held_up && fault != Fault::DroppedSuccessor { Fault::HeldUp } else { fault };
-        let what = match fault {
-            Fault::HeldUp => format!("faulty replicas held up the healthy {name}"),
-            Fault::DroppedHolder => format!("its publisher {name} was healthy"),
-            Fault::DroppedSuccessor => format!("the healthy successor {name} waited for the lease"),
-            Fault::DisplacedHolder => format!("the healthy {name} held the lease"),
-        };
-        Some((fault, format!("{key} turned {:?} in epoch {} at {at:.3?}, while {what}", node.status, node.epoch)))
+        Ok(())
     }
+}
+
+fn fault(app: &App, before: Option<&Node>, change: &NodeChange) -> Option<String> {
+    let NodeChange { at, node, level, fault_end, .. } = change;
+    let ttl = Duration::from_millis(node.description.ttl_ms.into());
+    let is_recent = |end: Duration| end.saturating_add(ttl + RECONNECT_TIME) > *at;
+    if app.outages.iter().any(|outage| outage.start < *at && is_recent(outage.end)) {
+        return None;
+    }
+
+    let runs = |run: &Run| *at < run.lifetime.end;
+    let publisher = app.publisher_of(node);
+    if node.status == NodeStatus::Up {
+        let holder = app.publisher_of(before?);
+        let is_displaced = holder.process != publisher.process && runs(holder);
+        return is_displaced.then(|| format!("the healthy {} held the lease", holder.process.name()));
+    }
+    if runs(publisher) {
+        return Some(format!("its publisher {} was healthy", publisher.process.name()));
+    }
+
+    // A stopped process's rows leave at once. Faulty replicas can delay a successor beyond the handover.
+    let hands_over =
+        node.status != NodeStatus::Stopped && *level >= FeatureLevel::V6 && !fault_end.is_some_and(is_recent);
+    let successor = app.runs.iter().find(|run| hands_over && runs(run) && run.lifetime.start + START_TIME < *at)?;
+    Some(format!("the healthy successor {} waited for the lease", successor.process.name()))
 }

@@ -6,11 +6,7 @@
 use std::process::Command;
 
 use unum_chaos_tests::harness::cluster::binary;
-use unum_chaos_tests::harness::host::print_line;
 use unum_chaos_tests::scenarios::planted::VARIABLE;
-
-/// The number of seeds in which a bug must be found.
-const SEEDS_MAX: u64 = 30;
 
 /// Returns the output, as an error if the run has failed.
 fn simulate(arguments: &str, bug: Option<&str>) -> Result<String, String> {
@@ -26,20 +22,6 @@ fn passes(arguments: &str) -> String {
     simulate(arguments, None).unwrap_or_else(|output| panic!("{output}"))
 }
 
-/// The arguments of the first run that fails with one of `messages`.
-#[track_caller]
-fn failing_run(scenario: &str, bug: Option<&str>, messages: &[&str]) -> String {
-    let fails = |arguments: &String| {
-        let output = simulate(arguments, bug).err().unwrap_or_default();
-        let cause = output.split_once("\nFAILED ").map_or("", |(_, cause)| cause);
-        messages.iter().any(|message| cause.contains(message))
-    };
-    let found = (1..=SEEDS_MAX).map(|seed| format!("run {scenario} --seconds=15 --seed={seed}")).find(fails);
-    let arguments = found.unwrap_or_else(|| panic!("no seed of {scenario} fails with {messages:?}"));
-    print_line(&format!("{arguments} fails"));
-    arguments
-}
-
 #[test]
 fn a_seed_gives_the_same_trace_twice() {
     let trace = || passes("run faults --seconds=3 --seed=5 --trace");
@@ -53,6 +35,34 @@ fn a_seed_gives_the_same_trace_twice() {
 #[test]
 fn a_silent_node_turns_stale_and_down_on_time() {
     passes("run liveness");
+}
+
+#[test]
+fn results_follow_a_stop_a_crash_and_a_power_cut() {
+    passes("run departure");
+}
+
+#[test]
+fn a_restarted_process_never_leaves_results() {
+    passes("run successor");
+}
+
+#[test]
+#[ignore = "area tier"]
+fn processes_that_restart_during_an_outage_stay_up() {
+    passes("run comeback");
+}
+
+#[test]
+#[ignore = "area tier"]
+fn a_standby_displaces_only_a_dead_holder() {
+    passes("run standby");
+}
+
+#[test]
+#[ignore = "area tier"]
+fn a_replicas_restart_is_no_crash_of_its_nodes() {
+    passes("run restarts");
 }
 
 #[test]
@@ -97,6 +107,12 @@ fn a_clock_jump_neither_shortens_nor_pauses_a_bake() {
 
 #[test]
 #[ignore = "area tier"]
+fn the_guard_tells_a_crash_from_a_deploy() {
+    passes("run canary");
+}
+
+#[test]
+#[ignore = "area tier"]
 fn down_nodes_and_unused_tables_expire() {
     passes("run expiry");
 }
@@ -113,27 +129,35 @@ fn rollouts_survive_random_faults() {
     passes("sweep rollouts --first=1 --seeds=2");
 }
 
-/// When one of these is fixed, its scenario must pass, and the random scenarios must stop excusing it.
-mod known_faults {
-    use super::*;
-
-    #[test]
-    fn a_healthy_successor_is_dropped() {
-        failing_run("successor", None, &["while the healthy successor n1.1 waited for the lease"]);
-    }
-}
-
 /// Each planted bug must cause the message that it causes on real processes, unless another check is quicker.
 #[cfg(debug_assertions)]
 mod finds {
+    use unum_chaos_tests::harness::host::print_line;
     use unum_chaos_tests::scenarios::planted::Planted;
 
     use super::*;
 
+    /// The number of seeds in which a bug must be found.
+    const SEEDS_MAX: u64 = 30;
+
+    /// The arguments of the first run that fails with one of `messages`.
+    #[track_caller]
+    fn failing_run(scenario: &str, bug: &str, messages: &[&str]) -> String {
+        let fails = |arguments: &String| {
+            let output = simulate(arguments, Some(bug)).err().unwrap_or_default();
+            let cause = output.split_once("\nFAILED ").map_or("", |(_, cause)| cause);
+            messages.iter().any(|message| cause.contains(message))
+        };
+        let found = (1..=SEEDS_MAX).map(|seed| format!("run {scenario} --seconds=15 --seed={seed}")).find(fails);
+        let arguments = found.unwrap_or_else(|| panic!("no seed of {scenario} fails with {messages:?}"));
+        print_line(&format!("{arguments} fails"));
+        arguments
+    }
+
     fn assert_found(bug: &str, scenario: &str, own_messages: &[&str]) {
         let usual_messages = Planted::named(bug).into_iter().flat_map(|planted| planted.by);
         let messages = Vec::from_iter(usual_messages.chain(own_messages).copied());
-        passes(&failing_run(scenario, Some(bug), &messages));
+        passes(&failing_run(scenario, bug, &messages));
     }
 
     macro_rules! planted {

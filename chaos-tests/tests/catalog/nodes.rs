@@ -9,7 +9,7 @@ use unum_client::rows::{self, Format};
 use unum_client::{Client, Consistency, DataType, Error, NodeDescription, NodeKey, Program, Table};
 
 async fn status(client: &Client, id: &str) -> Option<String> {
-    let result = client.query(&format!("SELECT status FROM nodes WHERE id = '{id}'")).await.ok()?;
+    let result = client.query(&format!("SELECT status FROM last_known.nodes WHERE id = '{id}'")).await.ok()?;
     result.rows().next()?.get("status").ok()
 }
 

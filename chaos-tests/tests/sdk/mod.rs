@@ -6,6 +6,7 @@ mod follow;
 mod go_example;
 mod integrations;
 mod one_address;
+mod presence;
 mod publishing;
 mod python_node;
 mod sdk_node;

@@ -191,7 +191,8 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
         .await
         .map(drop);
     let reported = config.report(wire::ConfigReportRequest { node: node(), reports: Vec::new() }).await.map(drop);
-    let released = ingest.release(wire::ReleaseRequest { node: node(), epoch: 1, remove: true }).await.map(drop);
+    let released =
+        ingest.release(wire::ReleaseRequest { node: node(), epoch: 1, remove: true, stopped: false }).await.map(drop);
     for done in [watched, reported, released] {
         assert_eq!(done.as_ref().map_err(tonic::Status::code), Err(Code::PermissionDenied), "{done:?}");
     }

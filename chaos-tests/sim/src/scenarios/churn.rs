@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -16,7 +16,7 @@ use crate::cluster::Cluster;
 use crate::faults::{random_time, rest_before};
 use crate::fleet::{App, NEVER, NODE_TYPE, Run, SETTING};
 use crate::observer::Observer;
-use crate::presence::{Fault, Presence};
+use crate::presence::Presence;
 use crate::trace;
 
 /// The default push interval, and a short one.
@@ -29,6 +29,8 @@ const SETTLE_TIME_MAX: Duration = Duration::from_secs(300);
 enum Event {
     Stop,
     Kill,
+    /// The process is killed, and another starts at once.
+    Restart,
     PowerCut,
     /// A second process starts before the first stops.
     Standby,
@@ -37,8 +39,16 @@ enum Event {
     ResetConnections,
 }
 
-const EVENTS: [Event; 7] =
-    [Event::Stop, Event::Kill, Event::PowerCut, Event::Standby, Event::Pause, Event::Unplug, Event::ResetConnections];
+const EVENTS: [Event; 8] = [
+    Event::Stop,
+    Event::Kill,
+    Event::Restart,
+    Event::PowerCut,
+    Event::Standby,
+    Event::Pause,
+    Event::Unplug,
+    Event::ResetConnections,
+];
 
 #[derive(Debug)]
 pub(super) struct Churn {
@@ -106,6 +116,7 @@ impl Churn {
         match event {
             Event::Stop => app.running().for_each(Run::stop),
             Event::Kill => app.running().for_each(Run::kill),
+            Event::Restart => app.restart(&self.endpoints),
             Event::PowerCut => {
                 app.host.power_off();
                 app.running().for_each(Run::kill);
@@ -132,15 +143,7 @@ impl Churn {
     }
 
     fn check_changes(&mut self) -> anyhow::Result<()> {
-        for change in self.observer.take_changes() {
-            match self.presence.check(&self.apps, change) {
-                // The scenario `successor` fails on this known fault.
-                Some((Fault::DroppedSuccessor, what)) => tracing::warn!("known fault: {what}"),
-                Some((_, what)) => bail!(what),
-                None => {}
-            }
-        }
-        Ok(())
+        self.presence.check(&self.apps, self.observer.take_changes())
     }
 
     /// Checks that all statuses and settings become right in a healthy cluster.

@@ -3,6 +3,7 @@
 mod churn;
 mod faults;
 mod pace;
+mod processes;
 mod rollouts;
 mod snapshot;
 mod timers;
@@ -54,11 +55,16 @@ scenarios! {
     "faults", faults::run, "Clients and a changing fleet, while replicas, disks and links fail";
     "rollouts", rollouts::run, "Harmful and harmless rollouts, while replicas, disks and links fail";
     "bake", rollouts::bake, "The replicas' clocks jump ahead, and a stage still bakes for its whole time";
-    "successor", timers::successor, "A crashed process is replaced at once, and its node stays up";
+    "canary", rollouts::canary, "A rollout completes during a deploy, and stops at a canary that it crashes";
+    "departure", processes::departure, "A stop shows at once, a crash within a second, and a power cut after a TTL";
+    "successor", processes::successor, "A crashed process is replaced at once, and its node stays up";
+    "comeback", processes::restarts_in_outage, "Processes restart during an outage, and their nodes stay up";
+    "standby", processes::standby, "Connections are reset, and a standby takes over only after a crash";
+    "restarts", processes::replica_restarts, "Replicas restart, nodes stay up, and crashes show quickly afterward";
     "isolation", timers::isolation, "A follower is cut off from the other replicas, and its nodes stay up";
     "hang", timers::hang, "A slow follower stops responding, and its nodes stay up";
     "relapse", timers::relapse, "A follower stops responding just after an outage, and its nodes stay up";
-    "liveness", timers::liveness, "A crashed node is stale after one TTL and down after three, or removed if ephemeral";
+    "liveness", timers::liveness, "A silent node is stale after one TTL and down after three, or removed if ephemeral";
     "outage", timers::outage, "An outage of the cluster is not held against nodes, and old rows have a warning";
     "suspension", timers::suspension, "Nodes do not age while all replicas are suspended";
     "pace", pace::run, "An overloaded cluster slows its nodes, and a new leader keeps them up";

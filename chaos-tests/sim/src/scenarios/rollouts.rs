@@ -1,5 +1,6 @@
 //! Guarded rollouts under random faults. The checks read the nodes' own journals, not Unum's tables.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -14,8 +15,8 @@ use unum_client::Client;
 use super::Setup;
 use super::faults::random_settings;
 use crate::cluster::Cluster;
-use crate::faults::Nemesis;
-use crate::fleet::{App, NODE_TYPE, SETTING};
+use crate::faults::{Nemesis, random_time};
+use crate::fleet::{App, NODE_TYPE, Run, SETTING};
 use crate::trace;
 
 /// Each node is one stage.
@@ -46,6 +47,47 @@ pub(super) async fn bake(mut setup: Setup) -> anyhow::Result<()> {
         cluster.hosts().into_iter().for_each(|host| host.set_clock_error_ms(600_000));
     };
     tokio::join!(roll_out_until(end, &client, &apps, setup.fork_random()), jump).0
+}
+
+pub(super) async fn canary(mut setup: Setup) -> anyhow::Result<()> {
+    const HARMLESS: u64 = 10;
+    let (cluster, mut apps) = start(&mut setup).await?;
+    let (client, endpoints) = (cluster.client()?, cluster.endpoints());
+
+    let deploy = async {
+        for app in &mut apps {
+            sleep(random_time(&mut setup.random, 0.5, 10.0)).await;
+            app.running().for_each(Run::stop);
+            sleep(random_time(&mut setup.random, 0.01, 5.0)).await;
+            app.start(&endpoints);
+        }
+    };
+    let state = tokio::join!(roll_out(&client, 1, HARMLESS), deploy).0?;
+    ensure!(state.starts_with("completed"), "the rollout during a deploy is {state}");
+
+    for (round, is_supervised, expected) in [(2, true, "rolled back"), (3, false, "paused")] {
+        let value = 10 * round;
+        let state = tokio::select! {
+            state = roll_out(&client, round, value) => state?,
+            never = crash_on(value, &mut apps[0], is_supervised.then_some(&endpoints)) => match never {},
+        };
+        ensure!(state.starts_with(expected), "the crashing rollout is {state}");
+        let has_taken = |run: &Run| run.values.lock().iter().any(|(_, taken)| *taken == value);
+        ensure!(!apps[1..].iter().flat_map(|app| &app.runs).any(has_taken), "the value {value} has passed its canary");
+    }
+    Ok(())
+}
+
+/// Kills each process soon after it has taken a value. With endpoints, another starts at once.
+async fn crash_on(value: u64, app: &mut App, endpoints: Option<&Vec<String>>) -> Infallible {
+    loop {
+        let has_value = app.running().any(|run| run.value() == value);
+        sleep(Duration::from_secs(2)).await;
+        if has_value {
+            app.running().for_each(Run::kill);
+            endpoints.into_iter().for_each(|endpoints| app.start(endpoints));
+        }
+    }
 }
 
 async fn start(setup: &mut Setup) -> anyhow::Result<(Cluster, Vec<App>)> {

@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use tokio::time::sleep;
 use unum_catalog::NodeStatus;
 use unum_chaos_tests::counter::counter;
-use unum_chaos_tests::harness::cluster::{until, until_in};
+use unum_chaos_tests::harness::cluster::until_in;
 use unum_chaos_tests::harness::query::texts;
 use unum_client::{Client, DataType, NodeDescription, NodeKey, Table, TableSnapshot};
 use unum_sim_kernel::Link;
@@ -15,27 +15,15 @@ use unum_sim_kernel::Link;
 use super::Setup;
 use crate::cluster::Cluster;
 use crate::faults::random_time;
-use crate::fleet::{App, Run};
+use crate::fleet::App;
 use crate::presence::Presence;
 use crate::trace;
 
-const SECOND: Duration = Duration::from_secs(1);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 /// The defaults of a `Node`.
-const INTERVAL: Duration = Duration::from_secs(5);
-const TTL: Duration = Duration::from_secs(15);
-
-pub(super) async fn successor(mut setup: Setup) -> anyhow::Result<()> {
-    let cluster = setup.start_cluster(3, "").await?;
-    let mut app = App::new(1, INTERVAL);
-    app.start(&cluster.endpoints());
-    sleep(INTERVAL + random_time(&mut setup.random, 0.1, 5.0)).await;
-
-    app.running().for_each(Run::kill);
-    app.start(&cluster.endpoints());
-    until("the successor publishes", async || app.is_listed_in(&cluster.observer.state()).then_some(())).await?;
-    check_presence(&cluster, &[app])
-}
+pub(super) const INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const TTL: Duration = Duration::from_secs(15);
 
 pub(super) async fn isolation(mut setup: Setup) -> anyhow::Result<()> {
     let (cluster, follower, apps) = nodes_at_a_follower(&mut setup).await?;
@@ -62,19 +50,15 @@ pub(super) async fn relapse(mut setup: Setup) -> anyhow::Result<()> {
 /// Pauses replicas, and then gives them just enough time to reply.
 async fn pause(cluster: &Cluster, ids: &[u64], time: Duration) {
     let replicas = Vec::from_iter(ids.iter().filter_map(|id| cluster.process(*id)));
-    for replica in &replicas {
-        cluster.observer.begin_fault();
-        replica.pause();
-    }
+    replicas.iter().for_each(|replica| replica.pause());
     sleep(time).await;
 
     replicas.iter().for_each(|replica| replica.resume());
-    cluster.observer.end_faults();
     sleep(SECOND / 10).await;
 }
 
 /// Starts a cluster, and nodes with short and default intervals that push to one follower.
-async fn nodes_at_a_follower(setup: &mut Setup) -> anyhow::Result<(Cluster, u64, Vec<App>)> {
+pub(super) async fn nodes_at_a_follower(setup: &mut Setup) -> anyhow::Result<(Cluster, u64, Vec<App>)> {
     let cluster = setup.start_cluster(3, "").await?;
     let follower = cluster.follower()?;
     let mut endpoints = cluster.endpoints();
@@ -86,12 +70,8 @@ async fn nodes_at_a_follower(setup: &mut Setup) -> anyhow::Result<(Cluster, u64,
     Ok((cluster, follower, apps))
 }
 
-fn check_presence(cluster: &Cluster, apps: &[App]) -> anyhow::Result<()> {
-    let mut presence = Presence::default();
-    match cluster.observer.take_changes().into_iter().find_map(|change| presence.check(apps, change)) {
-        Some((_, what)) => bail!(what),
-        None => Ok(()),
-    }
+pub(super) fn check_presence(cluster: &Cluster, apps: &[App]) -> anyhow::Result<()> {
+    Presence::default().check(apps, cluster.observer.take_changes())
 }
 
 pub(super) async fn liveness(setup: Setup) -> anyhow::Result<()> {
@@ -207,7 +187,7 @@ fn around(time: Duration) -> Range<Duration> {
     time - SECOND / 10..time + SECOND
 }
 
-async fn expect_status(
+pub(super) async fn expect_status(
     cluster: &Cluster,
     key: &NodeKey,
     status: NodeStatus,
@@ -217,7 +197,7 @@ async fn expect_status(
     expect_within(&format!("{key} is {status:?}"), when, has_status).await
 }
 
-async fn expect_within(
+pub(super) async fn expect_within(
     what: &str,
     when: Range<Duration>,
     holds: impl AsyncFnMut() -> Option<()>,

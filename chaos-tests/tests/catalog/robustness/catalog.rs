@@ -109,7 +109,7 @@ async fn catalog_removals_succeed_and_are_audited() -> anyhow::Result<()> {
     assert!(matches!(&refused, Error::Statement(why) if why.message.contains("unknown node test/b")), "{refused}");
     client.query("DROP NODE IF EXISTS 'b'").await?;
     client.query("DROP NODE a").await?;
-    assert_eq!(texts(&client, "SELECT status FROM nodes WHERE id = 'a'").await?, ["removed"]);
+    assert_eq!(texts(&client, "SELECT status FROM last_known.nodes WHERE id = 'a'").await?, ["removed"]);
     assert_eq!(texts(&client, "SELECT node_id FROM cluster_t").await?, Vec::<String>::new());
 
     until("all replicas have published their settings", async || {

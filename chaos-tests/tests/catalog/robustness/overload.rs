@@ -23,7 +23,7 @@ async fn retry_storm_gets_a_delay_and_passes_with_its_cause() -> anyhow::Result<
     let release = |id: u32| {
         let node = Some(wire::NodeKey { node_type: "test".to_owned(), id: format!("n{id}") });
         let mut client = IngestClient::new(channel.clone());
-        async move { client.release(wire::ReleaseRequest { node, epoch: 1, remove: false }).await.err() }
+        async move { client.release(wire::ReleaseRequest { node, epoch: 1, ..Default::default() }).await.err() }
     };
     let first = release(0).await.expect("the cluster has no quorum");
     assert_eq!(pushback_ms(&first), None, "a single client fails over at once");

@@ -1,6 +1,7 @@
 //! Live queries through the SDKs, `unum sql` and server-sent events.
 
 mod access;
+mod outages;
 mod pauses;
 mod proxy;
 

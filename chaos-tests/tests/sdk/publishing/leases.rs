@@ -7,7 +7,7 @@ use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::harness::query::{reaches, texts};
 use unum_client::{DataType, Error, NodeDescription, NodeKey, OwnInstance, Table};
 
-const STATUS: &str = "SELECT status FROM nodes WHERE node_type = 'test' AND id = 'a'";
+const STATUS: &str = "SELECT status FROM last_known.nodes WHERE node_type = 'test' AND id = 'a'";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_certificate_removes_its_own_node_but_not_a_successor() -> Result<()> {

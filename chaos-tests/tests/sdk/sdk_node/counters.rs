@@ -79,7 +79,7 @@ async fn failed_last_reading_gives_a_lower_bound_and_still_removes_the_node() ->
     is_closed.store(true, Ordering::Relaxed);
     tokio::task::spawn_blocking(move || node.stop()).await?;
     assert_eq!(total(&client, from).await?, ["7 1"]);
-    assert_eq!(texts(&client, "SELECT status FROM nodes WHERE id = 'a'").await?, ["removed"]);
+    assert_eq!(texts(&client, "SELECT status FROM last_known.nodes WHERE id = 'a'").await?, ["removed"]);
     Ok(())
 }
 

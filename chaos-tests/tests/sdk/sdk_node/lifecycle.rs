@@ -12,7 +12,7 @@ use unum_client::{Client, Node, Setting};
 use super::{Reading, builder, push_all};
 
 const LEASE: &str = "SELECT status FROM publishers WHERE node_id = 'a'";
-const STATUS: &str = "SELECT status FROM nodes WHERE id = 'a'";
+const STATUS: &str = "SELECT status FROM last_known.nodes WHERE id = 'a'";
 
 #[tokio::test(flavor = "current_thread")]
 async fn node_starts_pushes_stops_and_drops_on_a_current_thread_runtime() -> Result<()> {
@@ -25,7 +25,8 @@ async fn node_starts_pushes_stops_and_drops_on_a_current_thread_runtime() -> Res
     node.stop();
     assert!(!node.status().is_publishing());
     assert_eq!(texts(&client, LEASE).await?, ["released"]);
-    assert_eq!(texts(&client, "SELECT value FROM cluster_readings").await?, ["1"]);
+    assert_eq!(texts(&client, STATUS).await?, ["stopped"]);
+    assert_eq!(texts(&client, "SELECT value FROM last_known.readings").await?, ["1"]);
     assert_fails(node.push_now().await, "the node has stopped");
 
     let successor = builder(&cluster, "a").remove_on_stop().start()?;

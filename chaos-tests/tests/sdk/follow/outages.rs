@@ -1,0 +1,53 @@
+//! Followers that start without a quorum, and clients whose cluster is replaced.
+
+use anyhow::Result;
+use serde_json::{Value as Json, json};
+use unum_chaos_tests::counter::{counter, publisher};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
+use unum_chaos_tests::harness::query;
+use unum_client::Client;
+
+use super::{COUNTER, reaches};
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn follower_that_starts_without_a_quorum_gets_rows_that_are_not_current() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
+    cluster.client(1)?.query(COUNTER).await?;
+    cluster.kill(2)?;
+    cluster.kill(3)?;
+
+    let follower = Client::builder(cluster.endpoints()).build()?.follow::<Json>(COUNTER);
+    let stale = follower.wait_for_result(WAIT_TIMEOUT).await?;
+    assert!(json!(*stale.rows) == json!([{"value": 7}]) && !stale.is_current(), "{stale:?}");
+
+    cluster.spawn(2)?;
+    reaches(&follower, json!([{"value": 7}])).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn follower_moves_to_a_new_cluster_and_an_agent_exits() -> Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    publisher(&client, "a").push(counter(1)).await?;
+    let follower = client.follow::<Json>(COUNTER);
+    reaches(&follower, json!([{"value": 1}])).await?;
+
+    let (file, state, endpoints) = (cluster.dir().join("agent.toml"), cluster.dir().join("state"), cluster.endpoints());
+    let node = "[[node]]\ntype = 'host'\nid = 'h'\n";
+    std::fs::write(&file, format!("endpoints = {endpoints:?}\nstate_dir = {state:?}\n{node}"))?;
+    let arguments = ["agent", "--config", &file.to_string_lossy()].map(str::to_owned);
+    let mut agent = Process::spawn(&binary("unum")?, &arguments, &cluster.dir().join("agent.log"))?;
+    query::reaches(&client, "SELECT status FROM nodes WHERE id = 'h'", &["up"]).await?;
+
+    cluster.kill(1)?;
+    cluster.wipe(1)?;
+    cluster.spawn(1)?;
+    publisher(&cluster.client(1)?, "a").push(counter(2)).await?;
+    reaches(&follower, json!([{"value": 2}])).await?;
+    let (code, log) = until("the agent exits", async || agent.ended().ok()?).await?;
+    assert!(code.is_some_and(|code| code != 0) && log.contains("cluster"), "{code:?}: {log}");
+    Ok(())
+}
