@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from .._backoff import PAUSE_MAX_S, Backoff
-from .._transport import NotConnectedError, Transport
+from .._transport import Transport
 from .lease import PRESENCE_LEVEL, Lease
 from .presence_stream import PresenceStream
 
@@ -140,23 +140,25 @@ class Presence:
             self._backoff.fail(began, time.monotonic(), 0)
 
     def _replace_broken(self, contact: Contact, own: int) -> None:
-        """Tries each replica once, and a single one twice."""
         broke_at = time.monotonic()
         replicas = len(self._transport.addresses)
-        for attempt in range(max(replicas, 2)):
-            timeout_s = REOPEN_TIMEOUT_S if attempt == 0 and replicas > 1 else OPEN_TIMEOUT_S
-            failure = self._open(contact, (own + attempt) % replicas, timeout_s)
-            is_quick = time.monotonic() - broke_at < REOPEN_TIMEOUT_S
-            if self._wanted is None or (self._stream and is_quick):
-                return
-            if not failure:
-                break
-            # The replica is down, and so suspects nobody. Its nodes must not all reconnect at once.
-            if attempt == 0 and is_quick and _is_refusal(failure):
-                return
 
-        time.sleep(max(0, broke_at + SIGN_OF_LIFE_DELAY_S - time.monotonic()))
-        self._request_push()
+        # Its own replica gets a second attempt, because one that is being killed still accepts the first.
+        timeout_s = REOPEN_TIMEOUT_S if replicas > 1 else OPEN_TIMEOUT_S
+        failure = self._open(contact, own, timeout_s)
+        if failure and (left_s := broke_at + timeout_s - time.monotonic()) > 0:
+            failure = self._open(contact, own, left_s)
+        # A replica that is down suspects nobody, and its nodes must not all reconnect at once.
+        if failure and isinstance(failure.__cause__, ConnectionRefusedError):
+            return
+
+        for offset in range(1, replicas):
+            if failure and self._wanted:
+                failure = self._open(contact, (own + offset) % replicas, OPEN_TIMEOUT_S)
+
+        if not self._stream or time.monotonic() - broke_at >= REOPEN_TIMEOUT_S:
+            time.sleep(max(0, broke_at + SIGN_OF_LIFE_DELAY_S - time.monotonic()))
+            self._request_push()
 
     def _open(self, contact: Contact, replica: int, timeout_s: float) -> Exception | None:
         """Replaces the stream with a new one, or keeps it and returns the failure."""
@@ -192,8 +194,3 @@ class Presence:
         self._stream = self._settled_at = None
         if stream:
             stream.close()
-
-
-def _is_refusal(failure: Exception) -> bool:
-    """A replica that is being killed resets the connections that it has yet to accept."""
-    return isinstance(failure, NotConnectedError) and isinstance(failure.__cause__, ConnectionError)

@@ -7,6 +7,9 @@ import time
 from collections.abc import Callable
 from types import FrameType
 
+# Python misses a signal that arrives just before the main thread blocks, so it is sent again after this time.
+RESEND_PAUSE_S = 0.5
+
 
 class DelayedSigterm:
     """A signal handler that calls `withdraw`, waits for `drain_s`, and only then invokes the previous handler."""
@@ -16,7 +19,7 @@ class DelayedSigterm:
         self._drain_s = drain_s
         self._previous = signal.getsignal(signal.SIGTERM)
         self._pid = os.getpid()
-        self._has_received = self._has_drained = False
+        self._has_received = self._has_drained = self._has_passed_on = False
         self._received = threading.Event()
 
     def install(self) -> None:
@@ -43,6 +46,7 @@ class DelayedSigterm:
             self._received.set()
 
     def _pass_on(self, number: int, frame: FrameType | None) -> None:
+        self._has_passed_on = True
         if callable(self._previous):
             self._previous(number, frame)
         else:
@@ -56,5 +60,11 @@ class DelayedSigterm:
                 time.sleep(self._drain_s)
         finally:
             self._has_drained = True
-            # Only a real signal wakes the main thread from its system call.
+            self._signal_main_thread()
+
+    def _signal_main_thread(self) -> None:
+        """Only a real signal wakes it from its system call."""
+        os.kill(self._pid, signal.SIGTERM)
+        time.sleep(RESEND_PAUSE_S)
+        if not self._has_passed_on:
             os.kill(self._pid, signal.SIGTERM)
