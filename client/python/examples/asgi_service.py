@@ -3,7 +3,6 @@
 Run `uvicorn --workers 4 asgi_service:app` in this directory.
 """
 
-import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -27,11 +26,9 @@ async def greet(request: Request) -> PlainTextResponse:
 
 @asynccontextmanager
 async def lifespan(app: Starlette) -> AsyncIterator[None]:
-    await asyncio.to_thread(node.start)
-    try:
+    async with node:
+        node.withdraw_on_sigterm()
         yield
-    finally:
-        await asyncio.to_thread(node.stop)
 
 
 app = Starlette(routes=[Route("/", greet)], lifespan=lifespan)

@@ -3,7 +3,6 @@
 Run `uvicorn fastapi_service:app` in this directory.
 """
 
-import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -39,11 +38,9 @@ node.table("orders", orders.copy, row=Order)
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    await asyncio.to_thread(node.start)
-    try:
+    async with node:
+        node.withdraw_on_sigterm()
         yield
-    finally:
-        await asyncio.to_thread(node.stop)
 
 
 app = FastAPI(lifespan=lifespan)

@@ -5,3 +5,4 @@ def post_worker_init(worker: object) -> None:  # +
     from flask_service import node  # +
 
     node.start()  # +
+    node.withdraw_on_sigterm()  # +

@@ -32,6 +32,7 @@ node.setting("log.level", level)
 
 signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 with node:
+    node.withdraw_on_sigterm()
     while True:
         print(f"log.level is {level.get()}; {node.status()}", flush=True)
         time.sleep(5)

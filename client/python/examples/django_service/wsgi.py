@@ -13,3 +13,4 @@ os.environ.setdefault("DJANGO_SETTINGS_MODULE", "django_service.settings")
 
 application = get_wsgi_application()
 node.start()
+node.withdraw_on_sigterm()
