@@ -18,6 +18,7 @@ PUBLISH, WATCH = "/v1/ingest/publish", "/v1/config/watch"
 REPLIES = {
     "/v1/query": {"columns": [], "rows": [], "revision": 1, "replica": 1, "warnings": []},
     "/v1/ingest/register": {"epoch": 1},
+    "/v1/ingest/presence": {"watched": False},
     "/v1/ingest/release": {"released": True},
     "/v1/config/read": {"revision": 1, "values": [], "missing": []},
     PUBLISH: {"feature_level": 4, "accepted": {"revision": 1, "duplicate": False, "refused": [], "notes": []}},

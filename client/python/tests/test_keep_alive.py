@@ -25,7 +25,14 @@ REPLIES = {
     "publish": {"feature_level": 5, "accepted": {"revision": 1, "refused": [], "notes": []}},
     "release": {"released": True},
 }
+WITHOUT_PRESENCE = "from unum_client._node import presence\npresence.Presence.follow = lambda *_: None\n"
 NOT_WRITTEN = {"reason": "PUSH_UNAVAILABLE_REASON_NOT_WRITTEN", "message": "no leader", "retry_after_ms": 0}
+
+
+@pytest.fixture(autouse=True)
+def without_presence(monkeypatch):
+    """These tests count connections, and a presence stream has one of its own."""
+    monkeypatch.setattr("unum_client._node.presence.Presence.follow", lambda *_: None)
 
 
 def until(poll):
@@ -154,7 +161,7 @@ def start(name):
 def run(program, *arguments):
     """Requires a clean exit without warnings."""
     environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[1] / "src")}
-    command = [sys.executable, "-B", "-Walways::ResourceWarning", "-c", program, *arguments]
+    command = [sys.executable, "-B", "-Walways::ResourceWarning", "-c", WITHOUT_PRESENCE + program, *arguments]
     done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stderr) == (0, "")
 
@@ -166,7 +173,8 @@ def test_all_calls_share_a_connection_that_the_stop_closes(proxy, start, client,
     until(lambda: node._publisher and not node._publisher._desired.unsent)
     node.push_now()
     node.stop()
-    assert client.query("SELECT status FROM nodes WHERE node_type = ?", [name]).rows == [{"status": "removed"}]
+    statuses = client.query("SELECT status FROM last_known.nodes WHERE node_type = ?", [name])
+    assert statuses.rows == [{"status": "removed"}]
     # The other one is the stream of settings.
     assert len(proxy.accepted) == 2
     until(lambda: not proxy.open)

@@ -19,6 +19,8 @@ WAIT_TIMEOUT_S = 30
 # Between the ports of the harness and those that the kernel gives to outgoing connections.
 FIRST_PORT = int(os.environ.get("TEST_FIRST_PORT", "32000"))
 PORTS = range(FIRST_PORT, FIRST_PORT + 700)
+# Whether a replica watches the presence stream of a `Program`'s `node`.
+IS_WATCHED = "node._publisher._presence._stream is not None"
 
 
 def until(poll, timeout_s=WAIT_TIMEOUT_S, pause_s=0.05):
@@ -41,7 +43,7 @@ def select(client, sql, *parameters):
 
 
 def statuses(client, node_type):
-    return dict(select(client, "SELECT id, status FROM nodes WHERE node_type = ? AND status <> 'removed'", node_type))
+    return dict(select(client, "SELECT id, status FROM nodes WHERE node_type = ?", node_type))
 
 
 def assert_nobody_is_paged(client, node_type):

@@ -124,13 +124,11 @@ threading.Thread.start = refuse
 """
     with python("-c", prelude + program, stderr=subprocess.PIPE) as process:
         assert process.communicate(timeout=30) == ("", "")
-    assert select(client, f"SELECT total FROM cluster_{name}") == [(7,)]
-    assert select(client, "SELECT is_first, is_last FROM cluster_table_declarations WHERE node_type = ?", name) == [
-        (True, True)
-    ]
-    assert select(client, "SELECT ip FROM cluster_node_info WHERE node_type = ? AND node_id = 'a'", name) == [
-        ("127.0.0.1",)
-    ]
+    assert select(client, f"SELECT total FROM last_known.{name}") == [(7,)]
+    declared = "SELECT is_first, is_last FROM last_known.table_declarations WHERE node_type = ?"
+    assert select(client, declared, name) == [(True, True)]
+    ip = "SELECT ip FROM last_known.node_info WHERE node_type = ? AND node_id = 'a'"
+    assert select(client, ip, name) == [("127.0.0.1",)]
     assert lease_statuses(client, name) == [("released",)] * 2
 
 
@@ -149,7 +147,7 @@ def test_provider_that_is_busy_at_the_stop_is_called_again(client, name, new_nod
     # After the quarter of the stop timeout in which the push in progress may finish.
     threading.Timer(3, may_return.set).start()
     node.stop()
-    assert select(client, f"SELECT total FROM cluster_{name}") == [(2,)]
+    assert select(client, f"SELECT total FROM last_known.{name}") == [(2,)]
 
 
 def test_last_push_regains_a_lost_lease(client, name, counting):
@@ -158,7 +156,7 @@ def test_last_push_regains_a_lost_lease(client, name, counting):
     client.query(f"DROP NODE '{name}/a'")
     counts[200] = 5
     node.stop()
-    assert select(client, f"SELECT total FROM cluster_{name}") == [(5,)]
+    assert select(client, f"SELECT total FROM last_known.{name}") == [(5,)]
     assert lease_statuses(client, name) == [("released",)]
 
 
@@ -186,7 +184,7 @@ def test_hung_provider_costs_only_its_own_counts(client, name, counting, caplog,
     node.stop()
     assert time.monotonic() - began < 2
     may_return.set()
-    assert select(client, f"SELECT total FROM cluster_{name}") == [(5,)]
+    assert select(client, f"SELECT total FROM last_known.{name}") == [(5,)]
     assert lease_statuses(client, name) == [("released",)]
     warnings = [line.partition(" within")[0] for line in logged(caplog, name)]
     assert warnings == [f"node {name}/a: {LOST}: table {name}_hung: the provider has not returned"] * has_counters
@@ -206,7 +204,7 @@ def test_node_without_counters_calls_no_provider_at_the_stop(client, name, new_n
     node = new_node().table(name, lambda: calls.append(1) or [{"code": 200}], key=["code"]).start(wait=30)
     node.stop()
     assert calls == [1] and lease_statuses(client, name) == [("released",)]
-    assert select(client, "SELECT is_last FROM cluster_table_declarations WHERE node_type = ?", name) == [(False,)]
+    assert select(client, "SELECT is_last FROM last_known.table_declarations WHERE node_type = ?", name) == [(False,)]
 
 
 def test_stop_leaves_no_thread(counting):

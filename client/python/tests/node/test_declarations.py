@@ -37,7 +37,7 @@ def names(push):
 
 
 def declared(client, node_type, columns):
-    sql = f"SELECT {columns} FROM cluster_table_declarations WHERE node_type = ? ORDER BY node_id, table_name"
+    sql = f"SELECT {columns} FROM last_known.table_declarations WHERE node_type = ? ORDER BY node_id, table_name"
     return select(client, sql, node_type)
 
 

@@ -119,10 +119,10 @@ def test_value_survives_drop_node(client, name, start):
     assert program.eval("seen") == [5, 6]
 
 
-def test_successor_of_a_killed_process_has_current_values_before_the_lease(client, name, start):
-    killed = start("a", interval=600)
+def test_successor_of_a_frozen_process_has_current_values_before_the_lease(client, name, start):
+    frozen = start("a", interval=600)
     client.query(f"SET CONFIG {name} size = 5 WAIT")
-    killed.kill()
+    frozen.process.send_signal(signal.SIGSTOP)
     successor = start("a")
     assert values(successor) == {"size": 5}
     client.query(f"SET CONFIG {name} size = 6")

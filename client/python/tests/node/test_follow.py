@@ -69,9 +69,11 @@ def test_follower_outlasts_a_missing_table_and_the_life_of_its_node(client, new_
             unrelated = client.push(f"{name}/c", f"{name}_other", [Item(9)])
             assert follower.wait_for_revision(unrelated.revision, PROMPT_S).rows == (Item(1),)
             assert node.query(sql).decode(Item) == [Item(1)]
+        empty = follower.wait_for_change(result, PROMPT_S)
+        assert empty.rows == ()
         client.push(f"{name}/b", name, [Item(2)])
-        assert follower.wait_for_change(result, PROMPT_S).rows == (Item(1), Item(2))
-        assert len(node.query(sql)) == 2
+        assert follower.wait_for_change(empty, PROMPT_S).rows == (Item(2),)
+        assert len(node.query(sql)) == 1
 
 
 def test_warning_of_a_node_query_points_at_the_caller(new_node):
@@ -154,6 +156,6 @@ status = os.wait()[1]
 """)
     assert program.eval("status") == 0
     client.push(f"{name}/a", name, [Item(5)])
-    until(lambda: program.eval("follower.get().rows[0]['n'] == 7"))
+    until(lambda: program.eval("follower.get().rows[0]['n'] == 5"))
     assert program.eval("follower._subscription._active is stream")
     program.stop()

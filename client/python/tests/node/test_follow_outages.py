@@ -69,7 +69,25 @@ def test_followers_survive_failovers_and_outages(replicas):
     change(4)
 
 
-def test_only_the_followers_of_nodes_move_to_a_cluster_that_replaces_theirs(single):
+def test_follower_that_starts_without_a_quorum_gets_a_stale_result(replicas):
+    revision = Client(replicas.endpoints).push("app/a", "followed", [{"n": 5}]).revision
+    for endpoint in replicas.endpoints.split(","):
+        assert Client(endpoint).query(SQL).revision >= revision
+    replicas.kill(1)
+    replicas.freeze(2)
+
+    began = time.monotonic()
+    followers = [Client(replicas.endpoints).follow(SQL), Node(replicas.endpoints, "app", "b").follow(SQL)]
+    for follower in followers:
+        stale = follower.wait_for_result(10)
+        assert stale.rows == ({"n": 5},) and stale.error and not stale.is_current
+    assert time.monotonic() - began >= 3
+
+    replicas.start()
+    until_current(followers, 5)
+
+
+def test_followers_move_to_a_cluster_that_replaces_theirs(single):
     row = {"n": 1}
     with Node(single.endpoints, "app", "a", interval=600).table("followed", lambda: [row]) as node:
         # Only a push that changes something takes a revision.
@@ -80,7 +98,8 @@ def test_only_the_followers_of_nodes_move_to_a_cluster_that_replaces_theirs(sing
         querying.query(SQL)
         of_running = node.follow(SQL)
         of_stopped = Node(single.endpoints, "app", "c").follow(SQL)
-        of_client = Client(single.endpoints).follow(SQL)
+        client = Client(single.endpoints)
+        of_client = client.follow(SQL)
         until_current([of_running, of_stopped, of_client], 1)
         single.kill()
         shutil.rmtree(single.described[1]["directory"])
@@ -89,6 +108,6 @@ def test_only_the_followers_of_nodes_move_to_a_cluster_that_replaces_theirs(sing
         result = of_running.wait_for_revision(node.push_now(timeout=30), 30)
         assert result.rows == (row,) and result.revision < old_revision
         assert node.query(SQL).rows == querying.query(SQL).rows == [row]
-        until_current([of_stopped], 2)
-        until(lambda: isinstance(of_client.error, OtherClusterError))
-        assert of_client.get().rows == ({"n": 1},)
+        until_current([of_stopped, of_client], 2)
+        with pytest.raises(OtherClusterError):
+            client.query(SQL)

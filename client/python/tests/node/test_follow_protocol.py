@@ -2,26 +2,22 @@
 
 import difflib
 import gc
-import json
 import math
-import queue
 import random
-import select
 import signal
-import socketserver
 import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import FrozenInstanceError, dataclass
-from http.server import BaseHTTPRequestHandler
 
 import pytest
-from support import WAIT_TIMEOUT_S, free_port, until
+from scripted import Call, Replicas
+from support import WAIT_TIMEOUT_S, until
 
 from unum_client import Client, DataError, InterfaceError, Node, OperationalError, OtherClusterError, ProgrammingError
-from unum_client._follow import events, result, retries, stream
+from unum_client._follow import events, result, retries, stream, subscription
 
 pytestmark = pytest.mark.filterwarnings("error")
 
@@ -38,82 +34,12 @@ class Item:
             sys.exit("negative")
 
 
-class Call(BaseHTTPRequestHandler):
-    """A request that the test answers. `closed` is set when the client has closed it."""
-
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-    is_streaming = False
-    cluster = "1"
-
-    def do_POST(self):
-        self.body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        self.closed = threading.Event()
-        self.server.calls.put(self)
-        select.select([self.request], [], [])
-        self.close_connection = True
-        self.closed.set()
-
-    def start(self, status, headers):
-        self.send_response_only(status)
-        for name, value in {"Unum-Cluster": self.cluster, **headers}.items():
-            self.send_header(name, value)
-        self.end_headers()
-
-    def reply(self, document, status=200, kind="application/json"):
-        body = json.dumps(document).encode()
-        self.start(status, {"Content-Type": kind, "Content-Length": len(body), "Connection": "close"})
-        with suppress(OSError):
-            self.request.sendall(body)
-
-    def refuse(self, status):
-        self.reply({"status": status, "detail": "refused"}, status, "application/problem+json")
-
-    def write(self, data):
-        if not self.is_streaming:
-            self.start(200, {"Transfer-Encoding": "chunked"})
-            self.is_streaming = True
-        self.request.sendall(b"%x\r\n%b\r\n" % (len(data), data))
-        return self
-
-    def event(self, name, revision, row_count, changes=(), **fields):
-        data = {"revision": revision, "row_count": row_count, "age_ms": 0, "nodes_up": 1, "nodes_total": 2}
-        data["changes"] = [{"diff": diff, "index": index, "row": {"n": n}} for diff, index, n in changes]
-        data |= {"warnings": [], **fields}
-        return self.write(f"event: {name}\ndata: {json.dumps(data)}\nid: at-{revision}\n\n".encode())
-
-    def snapshot(self, revision, values, **fields):
-        changes = [(1, index, n) for index, n in enumerate(values)]
-        columns = [{"name": "n", "type": "BIGINT"}]
-        return self.event("snapshot", revision, len(values), changes, columns=columns, **fields)
-
-    def end(self):
-        self.write(b"")
-
-
-class Replicas:
-    def __init__(self, stack):
-        self.calls = queue.Queue()
-        self.endpoints = []
-        for _ in range(2):
-            server = stack.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", free_port()), Call))
-            server.daemon_threads = True
-            server.calls = self.calls
-            threading.Thread(target=server.serve_forever, args=[0.01]).start()
-            stack.callback(server.shutdown)
-            self.endpoints.append(f"127.0.0.1:{server.server_address[1]}")
-
-    def next(self, cluster="1"):
-        call = self.calls.get(timeout=WAIT_TIMEOUT_S)
-        call.cluster = cluster
-        return call
-
-
 @pytest.fixture
 def replicas(monkeypatch):
     monkeypatch.setattr(retries, "FIRST_PAUSE_MAX_S", 0.01)
     # Only the test of silence may depend on this timeout.
     monkeypatch.setattr(stream, "SILENCE_TIMEOUT_S", 600)
+    monkeypatch.setattr(subscription, "STALE_AFTER_S", 600)
     with ExitStack() as stack:
         yield Replicas(stack)
 
@@ -312,12 +238,58 @@ def test_close_ends_the_stream_and_the_waits(replicas, follower, pool):
     assert values_at(follower, 1) == [1] and not follower.get().is_current
 
 
-def test_client_stays_with_its_cluster(replicas, follower):
+def test_follower_moves_to_each_restored_cluster_without_its_client(replicas, pool):
+    client = Client(replicas.endpoints)
+    with client.follow(SQL, row=Item) as follower:
+        call = replicas.next().snapshot(9, [1])
+        for cluster, revision in ("2", 5), ("3", 2):
+            call.end()
+            for _ in replicas.endpoints:
+                replicas.next(cluster).refuse(421)
+            call = replicas.next(cluster)
+            assert isinstance(follower.error, OtherClusterError)
+            assert "Unum-Cluster" not in call.headers and "Last-Event-ID" not in call.headers
+            call.snapshot(revision, [revision])
+            assert values_at(follower, revision) == [revision] and follower.get().is_current
+
+    query = pool.submit(client.query, SQL)
+    call = replicas.next()
+    assert call.headers["Unum-Cluster"] == "1"
+    call.reply(EMPTY_RESULT)
+    query.result()
+
+
+def test_one_replica_of_another_cluster_does_not_move_a_follower(replicas, follower):
     replicas.next().snapshot(9, [1]).end()
-    for _ in range(4):
+    for _ in range(3):
         replicas.next(cluster="2").refuse(421)
-    assert replicas.next().headers["Unum-Cluster"] == "1"
-    assert isinstance(follower.error, OtherClusterError)
+        own = replicas.next()
+        assert own.headers["Unum-Cluster"] == "1"
+        own.snapshot(9, [1]).end()
+
+
+@pytest.mark.parametrize(
+    ("sql", "follow_status", "has_quorum", "is_read"),
+    [(SQL, 503, False, True), (SQL, 503, True, False), (SQL, 429, False, False), ("DROP TABLE t", 503, False, False)],
+    ids=["no quorum", "quorum", "refused", "write"],
+)
+def test_stale_read_needs_a_read_and_a_lost_quorum(replicas, monkeypatch, sql, follow_status, has_quorum, is_read):
+    def answer(call):
+        if call.body.get("consistency") == "stale":
+            columns = [{"name": "n", "type": "BIGINT"}]
+            call.reply(EMPTY_RESULT | {"columns": columns, "rows": [{"n": "7"}], "nodes_up": 1, "nodes_total": 1})
+        elif has_quorum:
+            call.reply(EMPTY_RESULT)
+        else:
+            call.refuse(503)
+
+    monkeypatch.setattr(subscription, "STALE_AFTER_S", 0.5)
+    replicas.automatic |= {"/v1/follow": lambda call: call.refuse(follow_status), "/v1/query": answer}
+    with Client(replicas.endpoints).follow(sql, row=Item) as follower:
+        stale = follower.wait_for_result(WAIT_TIMEOUT_S if is_read else 1.5)
+    assert any("consistency" in call.body for call in replicas.answered) == is_read
+    if is_read:
+        assert (stale.rows, stale.age, stale.is_current) == ((Item(7),), math.inf, False)
 
 
 def test_mistakes_are_reported_at_the_call(replicas, follower):
@@ -378,6 +350,7 @@ def test_wait_lasts_until_its_replica_stops_responding(replicas, pool, sql):
 
 
 def test_only_push_now_is_urgent(replicas):
+    replicas.automatic["/v1/ingest/presence"] = lambda call: call.refuse(503)
     accepted = {"feature_level": 5, "accepted": {"revision": 1, "refused": [], "notes": []}}
     with Node(replicas.endpoints, "app", "a", interval=0.1, stop_timeout=0) as node:
         replicas.next().reply({"epoch": 1})

@@ -76,7 +76,7 @@ def test_recycled_workers_keep_the_settings_and_do_not_pile_up(client, name, gun
             assert greet(master) == "Hi, ann"
         until(lambda: len(statuses(client, name)) == WORKERS)
         # This includes removed nodes. A worker skips a number while a sibling cleans it up.
-        assert len(select(client, "SELECT id FROM nodes WHERE node_type = ?", name)) <= WORKERS + 1
+        assert len(select(client, "SELECT id FROM last_known.nodes WHERE node_type = ?", name)) <= WORKERS + 1
         assert_nobody_is_paged(client, name)
 
         change_id = client.query(f"SET CONFIG {name} greeting = 'Hey' WAIT")[0]["change_id"]
@@ -91,7 +91,7 @@ def test_recycled_workers_keep_the_settings_and_do_not_pile_up(client, name, gun
 
 def test_reload_and_killed_workers_leave_one_node_for_each_worker(client, name, gunicorn):
     def leases():
-        return set(select(client, "SELECT id, epoch FROM nodes WHERE node_type = ? AND status <> 'removed'", name))
+        return set(select(client, "SELECT id, epoch FROM nodes WHERE node_type = ?", name))
 
     with gunicorn("--preload") as master:
         before = until(lambda: len(now := leases()) == WORKERS and now)
@@ -101,7 +101,7 @@ def test_reload_and_killed_workers_leave_one_node_for_each_worker(client, name, 
             os.kill(pid, signal.SIGKILL)
         until(lambda: len(now := leases()) == WORKERS and not now & before)
         assert greet(master) == "Hello, ann"
-        assert len(select(client, "SELECT id FROM nodes WHERE node_type = ?", name)) <= 2 * WORKERS
+        assert len(select(client, "SELECT id FROM last_known.nodes WHERE node_type = ?", name)) <= 2 * WORKERS
         assert_nobody_is_paged(client, name)
 
 

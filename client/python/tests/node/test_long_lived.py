@@ -2,12 +2,13 @@
 
 import os
 import shutil
+import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from support import select, until
 
-from unum_client import Client, OperationalError, Setting
+from unum_client import Client, OperationalError
 
 
 @pytest.mark.parametrize("use", [Client.query, lambda client, sql: next(client.watch(sql))], ids=["query", "watch"])
@@ -24,8 +25,9 @@ def test_client_uses_a_reissued_certificate(endpoint, certs, tmp_path, monkeypat
     use(client, "SELECT id FROM nodes")
 
 
-def test_wait_beyond_the_timeout_ends_as_pending(endpoint, certs, new_node, name):
-    new_node().setting("level", Setting("info")).start(wait=30).stop()
+def test_wait_beyond_the_timeout_ends_as_pending(endpoint, certs, run_program, name):
+    program = run_program("new_node(interval=600).setting('level', Setting('info')).start(wait=30)")
+    program.process.send_signal(signal.SIGSTOP)
     client = Client(endpoint, certs=certs, timeout=2, retry_for=0)
     with pytest.raises(OperationalError) as expired:
         client.query(f"SET CONFIG {name} level = 'debug' WAIT 4s")

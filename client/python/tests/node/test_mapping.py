@@ -5,6 +5,7 @@ import subprocess
 import sys
 from collections import Counter, defaultdict, deque
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, make_dataclass
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -338,15 +339,18 @@ LONG_PRICE = Decimal("90071992547409.93")
 @pytest.fixture(params=["node", "push"])
 def store(request, client, new_node, name):
     """Stores rows, with the type `declared` for their column `v`. A node's error is raised, like that of a push."""
+    running = ExitStack()
 
     def run(rows, declared=None):
         if request.param == "push":
             client.push(f"{name}/a", name, rows, schema=declared and f"v {declared}")
             return
-        with new_node().table(name, lambda: rows, types=declared and {"v": declared}) as node:
-            node.push_now()
-            if errors := node.status().table_errors:
-                raise DataError(errors[name])
+        # The rows are listed only while their node runs.
+        running.close()
+        node = running.enter_context(new_node().table(name, lambda: rows, types=declared and {"v": declared}))
+        node.push_now()
+        if errors := node.status().table_errors:
+            raise DataError(errors[name])
 
     run.argument = "schema=" if request.param == "push" else "types="
     return run

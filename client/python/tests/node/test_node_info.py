@@ -12,7 +12,7 @@ WITH_PSUTIL = "physical_cores memory_total swap_total disk_total"
 
 
 def info(client, node_type):
-    rows = client.query("SELECT * FROM cluster_node_infos WHERE node_type = ?", [node_type]).rows
+    rows = client.query("SELECT * FROM last_known.node_info WHERE node_type = ?", [node_type]).rows
     return rows[0] if rows else None
 
 

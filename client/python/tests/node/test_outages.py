@@ -5,13 +5,14 @@ import itertools
 import json
 import os
 import shutil
+import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 from replicas import Replicas
-from support import FULL, PACKAGE, logged, python, select, statuses, until
+from support import FULL, IS_WATCHED, PACKAGE, logged, python, select, statuses, until
 
 from unum_client import Client, OperationalError, Setting
 from unum_client._node.tables import Snapshot
@@ -53,6 +54,31 @@ def test_leader_kills_fail_no_push_or_read(replicas):
             while int(program.stdout.readline().split()[0]) < ticks + 3:
                 pass
             replicas.start()
+
+
+@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGTERM], ids=["kill", "restart"])
+def test_node_stays_up_when_its_replica_ends_and_is_watched_at_the_next(replicas, name, run_program, how):
+    *others, follower = replicas.leader_first()[1].split(",")
+    client = Client(others)
+    program = run_program(f"node = Node({[follower, *others]}, {name!r}, 'a', interval=600).start(wait=30)")
+    until(lambda: program.eval(IS_WATCHED))
+    since = "SELECT status, status_since FROM nodes WHERE node_type = ?"
+    before = select(client, since, name)
+
+    number = next(number for number, replica in replicas.described.items() if replica["http"] == follower)
+    replicas.processes[number].send_signal(how)
+    replicas.processes.pop(number).wait()
+    time.sleep(1.5)
+    assert select(client, since, name) == before
+    # Otherwise all of a replica's nodes would arrive at the others at once.
+    assert not program.eval(IS_WATCHED)
+
+    program.eval("node.push_now(timeout=30)")
+    until(lambda: program.eval(IS_WATCHED))
+    replicas.start()
+    assert select(client, since, name) == before
+    program.kill()
+    until(lambda: statuses(client, name) == {"a": "stale"})
 
 
 def test_outage_logs_one_line_at_its_start_and_one_at_its_end(replicas, client, new_node, name, prelude, caplog):
@@ -205,7 +231,7 @@ def test_last_push_leaves_a_frozen_replica(replicas, new_node, name, caplog, is_
     row["total"] = 2
     node.stop()
     assert logged(caplog, name) == []
-    assert select(client, f"SELECT total FROM cluster_{name}") == [(2,)]
+    assert select(client, f"SELECT total FROM last_known.{name}") == [(2,)]
     assert select(client, "SELECT status FROM publishers WHERE node_type = ?", name) == [("released",)]
 
 
@@ -216,7 +242,7 @@ def test_last_push_outlasts_an_election(replicas, new_node, name):
     replicas.kill(leader)
     row["total"] = 2
     node.stop()
-    assert select(Client(replicas.endpoints), f"SELECT total FROM cluster_{name}") == [(2,)]
+    assert select(Client(replicas.endpoints), f"SELECT total FROM last_known.{name}") == [(2,)]
 
 
 def test_release_outlasts_a_lost_quorum(replicas, new_node, name, caplog):

@@ -132,7 +132,7 @@ def test_secret_that_the_replica_would_mask_stays_out_of_the_file_and_the_table(
     with node.start(wait=30):
         until(set_values)
     assert stored(path) == ORDINARY
-    published = dict(select(client, "SELECT `key`, value FROM cluster_config WHERE node_type = ?", name))
+    published = dict(select(client, "SELECT `key`, value FROM last_known.config WHERE node_type = ?", name))
     assert published == dict.fromkeys(SECRETS, "******") | ORDINARY
 
 

@@ -20,6 +20,9 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         call = self.path.rpartition("/")[2]
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if call == "presence":
+            self.send_error(404)
+            return
         if call == "publish":
             self.server.pushes.append(request)
         self.server.events.append(call)

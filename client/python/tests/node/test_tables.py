@@ -306,7 +306,7 @@ def test_stop_releases_the_lease_and_can_remove_the_node(client, new_node, name)
     with new_node() as node:
         node.push_now()
     assert select(client, "SELECT status FROM publishers WHERE node_type = ?", name) == [("released",)]
-    assert statuses(client, name) == {"a": "up"}
+    assert statuses(client, name) == {"a": "stopped"}
     with new_node(remove_on_stop=True) as node:
         node.push_now()
     assert statuses(client, name) == {}
