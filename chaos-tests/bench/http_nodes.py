@@ -1,6 +1,7 @@
 """Nodes that publish over HTTP from one address, beside slow uploads from another. One event loop simulates both."""
 
 import asyncio
+import itertools
 import json
 import logging
 import random
@@ -40,12 +41,17 @@ QUEUES = 10
 # Large enough that no upload ends.
 UPLOAD_BYTES = 100_000
 UPLOAD_PATH = "/v1/push?node_type=bench_slow&id=slow&table=bench_slow"
+PRESENCE_PATH = "/v1/ingest/presence"
 # The errors of a connection that the replica has closed.
 CLOSED = (OSError, EOFError)
 
 
 class RefusedError(Exception):
     """A request got a response, but was not served."""
+
+    def __init__(self, message: str, status: int = 200) -> None:
+        super().__init__(message)
+        self.status = status
 
 
 class Connection:
@@ -77,7 +83,7 @@ class Connection:
     async def post(self, path: str, request: Json) -> None:
         self.send(f"POST {path}", json.dumps(request).encode())
         if (status := await self.status()) != 200:
-            raise RefusedError(f"{status} for {path}")
+            raise RefusedError(f"{status} for {path}", status)
 
     async def pieces(self) -> AsyncIterator[bytes]:
         if "content-length" in self.headers:
@@ -112,7 +118,7 @@ class SimulatedNode:
     def __init__(self, number: int, address: str, troubles: Troubles) -> None:
         self.key = {"node_type": NODE_TYPE, "id": f"n{number}"}
         self.address, self.troubles = address, troubles
-        self.is_watching = False
+        self.is_watching = self.is_present = False
         self.level = "info"
         self.epoch = self.sequence = 0
         # The value in the stored `config`, and its revision.
@@ -128,11 +134,39 @@ class SimulatedNode:
                 request = {"node": self.key, "instance": {"id": self.key["id"]}, "after": reply.get("last_epoch", 0)}
                 reply = await self.call("/v1/ingest/register", request)
             self.epoch = reply["epoch"]
-            await self.call("/v1/config/read", {"node": self.key, "keys": [SETTING]})
-            await self.push()
-            await asyncio.gather(self.push_forever(), self.watch_forever())
+            await asyncio.gather(self.hold_presence(), self.publish())
         finally:
             self.disconnect()
+
+    async def publish(self) -> None:
+        await self.call("/v1/config/read", {"node": self.key, "keys": [SETTING]})
+        await self.push()
+        await asyncio.gather(self.push_forever(), self.watch_forever())
+
+    async def hold_presence(self) -> None:
+        """Ends at once on a release without presence, so that it can be the baseline."""
+        for number in itertools.count(1):
+            try:
+                with closing(await Connection.open(self.address)) as stream:
+                    await self.stay_present(stream, number)
+            except RefusedError as error:
+                if error.status == 404:
+                    return
+                self.troubles.refusals[str(error)] += 1
+            except CLOSED:
+                self.troubles.drops[PRESENCE_PATH] += 1
+            self.is_present = False
+            await pause()
+
+    async def stay_present(self, stream: Connection, number: int) -> None:
+        address = "{}:{}".format(*stream.writer.get_extra_info("sockname"))
+        request = {"node": self.key, "epoch": self.epoch, "stream": number, "local_address": address}
+        await stream.post(PRESENCE_PATH, request)
+        async for piece in stream.pieces():
+            if piece.strip() and not json.loads(piece)["watched"]:
+                raise RefusedError(f"not watched for {PRESENCE_PATH}")
+            self.is_present = True
+        raise EOFError
 
     def disconnect(self) -> None:
         if self.connection:
@@ -324,6 +358,7 @@ class HttpNodes:
             await self.measure(seconds)
             stayed = len(before.items() & (await self.up_since()).items())
             print(f"{stayed} of {self.total} nodes stayed up")
+            print(f"{sum(node.is_present for node in self.nodes)} of {len(self.nodes)} simulated nodes hold presence")
             self.check(stayed == self.total, f"{self.total - stayed} nodes did not stay up")
             for task in tasks:
                 task.cancel()
