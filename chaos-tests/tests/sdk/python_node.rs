@@ -87,10 +87,16 @@ async fn guard_tells_crashes_from_deploys() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn recipes_for_uvicorn_django_and_celery_work() -> anyhow::Result<()> {
-    if skip_unless(&["python3", "-c", "import celery, django, gunicorn, uvicorn"]) {
+    if skip_unless(&["python3", "-c", "import celery, django, fastapi, flask, gunicorn, uvicorn"]) {
         return Ok(());
     }
     run_over_tls(&["test_frameworks.py"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn holds_presence() -> anyhow::Result<()> {
+    run_over_tls(&["test_presence_protocol.py", "test_presence.py"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

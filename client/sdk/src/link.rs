@@ -249,6 +249,7 @@ mod tests {
         let link = || Link::new(15 * SECOND);
         assert_eq!(seconds_of(LeaveAndPause, &mut link(), 3, Instant::now()), [40, 70, 100]);
         assert_eq!(seconds_of(LeaveAndPause, &mut link(), 5, Instant::now()), [70, 120]);
+        assert_eq!(seconds_of(Stay, &mut link(), 1, Instant::now()), [0; 0], "a load balancer may choose another");
     }
 
     #[test]

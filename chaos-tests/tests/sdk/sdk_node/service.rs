@@ -11,7 +11,7 @@ use unum_client::{Client, Setting, SettingsOrigin};
 use super::{builder, push_all};
 
 const DRIFT: &str = "SELECT CONCAT_WS(' ', `key`, state) FROM config_drift WHERE reason = 'desired' ORDER BY 1";
-const STATUS: &str = "SELECT CONCAT_WS(' ', version, status) FROM nodes WHERE id = 'w'";
+const STATUS: &str = "SELECT CONCAT_WS(' ', version, status) FROM last_known.nodes WHERE id = 'w'";
 
 /// Starts `unum-test-service`, and checks the values with which it would serve its first request.
 async fn start(cluster: &Cluster, arguments: &[&str], expected: &str) -> Result<Process> {

@@ -64,10 +64,10 @@ impl Presence {
                 }
             };
 
-            let addr = stream.endpoint.addr.clone();
+            let own = Arc::clone(&stream.endpoint);
             (held, self.settled_at) = (None, Weak::new());
             if end == PresenceEnd::Broken {
-                held = self.replace_broken(&addr, &request_push).await;
+                held = self.replace_broken(&own, &request_push).await;
             }
             self.pushes.mark_unchanged();
         }
@@ -93,25 +93,33 @@ impl Presence {
         }
     }
 
-    /// Tries each replica once.
-    async fn replace_broken(&mut self, broken_addr: &str, request_push: &impl Fn()) -> Option<PresenceStream> {
-        let (broke_at, mut replacement) = (Instant::now(), None);
-        for attempt in 0..self.endpoints.len().max(2) {
-            let endpoint = self.endpoints.current();
-            let is_own = attempt == 0 && endpoint.addr == broken_addr;
-            let time = if is_own && self.endpoints.len() > 1 { REOPEN_TIMEOUT } else { OPEN_TIMEOUT };
-            match self.open(&endpoint, time).await {
-                Ok(stream) => {
-                    replacement = stream;
-                    break;
-                }
-                // The replica is down, and so suspects nobody. Its nodes must not all reconnect at once.
-                Err(Attempt::NotReached(_)) if is_own && broke_at.elapsed() < REOPEN_TIMEOUT => return None,
-                Err(_) => self.endpoints.advance_from(&endpoint),
-            }
+    /// Turns first to the broken stream's own replica, which drops its hint as soon as the request arrives.
+    async fn replace_broken(&mut self, own: &Endpoint, request_push: &impl Fn()) -> Option<PresenceStream> {
+        let broke_at = Instant::now();
+        let is_prompt = || broke_at.elapsed() < REOPEN_TIMEOUT;
+        let time = if self.endpoints.len() > 1 { REOPEN_TIMEOUT } else { OPEN_TIMEOUT };
+        let mut opened = self.open(own, time).await;
+        // A dying replica can close its port after its connections.
+        if opened.is_err() && is_prompt() {
+            opened = self.open(own, time.saturating_sub(broke_at.elapsed())).await;
+        }
+        // A replica that is down suspects nobody, and its nodes must not all reconnect at once.
+        if matches!(opened, Err(Attempt::NotReached(_))) && is_prompt() {
+            return None;
         }
 
-        if replacement.is_none() || broke_at.elapsed() >= REOPEN_TIMEOUT {
+        let mut last = Arc::clone(own);
+        for _ in 1..self.endpoints.len() {
+            if opened.is_ok() {
+                break;
+            }
+            self.endpoints.advance_from(&last);
+            last = self.endpoints.current();
+            opened = self.open(&last, OPEN_TIMEOUT).await;
+        }
+
+        let replacement = opened.ok().flatten();
+        if replacement.is_none() || !is_prompt() {
             request_push();
         }
         replacement
