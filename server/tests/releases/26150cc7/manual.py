@@ -352,8 +352,8 @@ def count():
 
     # The stop has pushed once more.
     with recorded_warnings():
-        expect(select("SELECT name, total FROM cluster_visits"), [("world", 5)])
-        assert select("SELECT * FROM cluster_table_declarations WHERE node_id = 'counter_1'")
+        expect(select("SELECT name, total FROM last_known.visits"), [("world", 5)])
+        assert select("SELECT * FROM last_known.table_declarations WHERE node_id = 'counter_1'")
 
 
 def apply_settings():
