@@ -45,7 +45,7 @@ def description():
     doc = httpx.get(base + "/v1/openapi.json").raise_for_status().json()
     openapi_spec_validator.validate(doc)
     schema = lambda name: jsonschema.Draft202012Validator({**doc, "$ref": f"#/components/schemas/{name}"})
-    publishing = ["/v1/ingest/register", "/v1/ingest/publish", "/v1/ingest/release", "/v1/config/read", "/v1/config/watch", "/v1/config/report"]
+    publishing = ["/v1/ingest/register", "/v1/ingest/publish", "/v1/ingest/release", "/v1/ingest/presence", "/v1/config/read", "/v1/config/watch", "/v1/config/report"]
     reading = ["/v1/query", "/v1/watch", "/v1/follow"]
     assert list(doc["paths"]) == [*reading, "/v1/report", "/v1/push", "/v1/session", *publishing]
     assert httpx.get(URL + "s").json()["status"] == 404

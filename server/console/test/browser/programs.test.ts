@@ -590,22 +590,22 @@ test('a pasted value does not lose its line breaks', async () => {
 
 test('a stopped program is no alarm, and only its own page has its last rows', async () => {
   for (const [id, depth] of Object.entries({ running: 10, leaving: 60 })) {
-    const worker = await register(tab, `worker/${id}`);
+    const worker = await register(tab, `batch/${id}`);
     await worker.push({ backlog: [{ status: 'busy', depth }] });
     if (id === 'leaving') await worker.stop();
   }
-  await tab.go('nodes?type=worker');
-  await sees(tab.rows('Node types', 'worker'), /^worker11 up1 stopped/);
+  await tab.go('nodes?type=batch');
+  await sees(tab.rows('Node types', 'batch'), /^batch11 up1 stopped/);
   await sees(tab.rows('All nodes').last().locator('.badge.neutral'), 'stopped');
   await button(tab.panel('All nodes'), 'Unhealthy').click();
   await sees(tab.panel('All nodes'), 'No node matches');
 
   await tab.go('tables/backlog');
-  await sees(tab.panel('Rows'), 'backlog · 1 row', 'worker/running');
-  await sees(tab.rows('Nodes', 'worker/leaving'), 'stopped');
+  await sees(tab.panel('Rows'), 'backlog · 1 row', 'batch/running');
+  await sees(tab.rows('Nodes', 'batch/leaving'), 'stopped');
   assert.equal(await tab.panel('Rows').locator('.notice').count(), 0);
 
-  await link('worker/leaving').click();
+  await link('batch/leaving').click();
   await sees(tab.panel('Summary').locator('.notice.neutral'), 'stopped cleanly');
   await sees(tab.panel('Rows').locator('.notice'), 'stopped', 'last received');
   await sees(tab.rows('Rows'), /^busy60/);

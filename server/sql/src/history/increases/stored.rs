@@ -32,8 +32,6 @@ const TOTALS: usize = 3;
 const NODE_LABELS: usize = 4;
 const NODE_INCREASES: usize = 5;
 
-/// Derived files store a node's status as an index into this list, so its order must not change.
-
 const READING_COLUMNS: [(&str, ArrowType); 2] = [("$status", ArrowType::UInt64), ("$collected_at", ArrowType::Int64)];
 const SERIES_COLUMNS: [(&str, ArrowType); 2] = [("$hash", ArrowType::UInt64), ("$presence", ArrowType::UInt64)];
 const RECORD_COLUMNS: [(&str, ArrowType); 6] = [
