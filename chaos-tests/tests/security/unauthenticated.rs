@@ -32,6 +32,7 @@ const AGENT_METHODS: &[&str] = &[
     "Config/Watch",
     "Ingest/Publish",
     "Ingest/Register",
+    "Ingest/Presence",
     "Ingest/Release",
     "Sessions/ReportKill",
     "Sessions/WatchKills",
@@ -193,7 +194,9 @@ async fn reader_role_allows_only_reads() -> anyhow::Result<()> {
     let reported = config.report(wire::ConfigReportRequest { node: node(), reports: Vec::new() }).await.map(drop);
     let released =
         ingest.release(wire::ReleaseRequest { node: node(), epoch: 1, remove: true, stopped: false }).await.map(drop);
-    for done in [watched, reported, released] {
+    let presence = wire::PresenceRequest { node: node(), epoch: 1, stream: 1, local_address: "[::1]:9".into() };
+    let present = ingest.presence(futures::stream::iter([presence])).await.map(drop);
+    for done in [watched, reported, released, present] {
         assert_eq!(done.as_ref().map_err(tonic::Status::code), Err(Code::PermissionDenied), "{done:?}");
     }
     assert_eq!(read_counter(&root, "a").await?, 7);
