@@ -55,10 +55,10 @@ impl Client {
         Ok(self.send_statement(sql, Vec::new(), SqlSession::default()).await?.into())
     }
 
-    /// Like `query_aside`, but all tables include the nodes that no longer run.
+    /// Runs a statement in a copy of the SQL session, in which all tables include the nodes that no longer run.
     #[doc(hidden)]
     pub async fn query_last_known(&self, sql: &str) -> Result<QueryResult, Error> {
-        let mut session = SqlSession::default();
+        let mut session = self.sql_session();
         session.variables.insert("last_known".to_owned(), "1".to_owned());
         Ok(self.send_statement(sql, Vec::new(), session).await?.into())
     }

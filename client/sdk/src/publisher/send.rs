@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
+use unum_proto::model::limits::TTL_MS_MAX;
 use unum_proto::model::{DeltaPush, NodeDescription, Push, PushOutcome, TableName, TableRefusal, TableSnapshot};
 
 use super::bases::{Fallback, Plan};
@@ -87,7 +88,7 @@ impl Publisher {
         whole: bool,
     ) -> Result<Push, Error> {
         self.sequence += 1;
-        if self.is_single_push && self.sequence > 1 {
+        if self.is_single_push && self.sequence > 1 && self.node.ttl_ms < TTL_MS_MAX {
             self.set_label(NodeDescription::SINGLE_PUSH_LABEL, "true".to_owned());
         }
         let push = if whole {

@@ -1,7 +1,7 @@
 """Reads a followed query once from a replica's own state, for a follower that starts while there is no quorum."""
 
 import json
-from contextlib import suppress
+import logging
 from typing import Any
 
 from .._backoff import JITTER
@@ -10,6 +10,8 @@ from ..errors import Error
 from .events import stale_snapshot
 from .result import LiveResult, advance
 from .stream import Request
+
+_LOG = logging.getLogger("unum_client")
 
 PROBE_TIMEOUT_S = 0.25
 PROBE = json.dumps({"sql": "SELECT 1", "timeout_ms": round(1000 * PROBE_TIMEOUT_S)}).encode()
@@ -22,9 +24,10 @@ def read_without_quorum(request: Request) -> LiveResult[Any] | None:
     transport = request.transport()
     replicas = len(transport.addresses)
     for replica in JITTER.sample(range(replicas), replicas):
-        # The follower's stream reports what is wrong.
-        with suppress(Exception):
+        try:
             return None if _has_quorum(transport, replica) else _read_stale(request, transport, replica)
+        except Exception:  # noqa: BLE001 - the follower's stream reports what is wrong
+            _LOG.debug("cannot read a stale result from %s", transport.addresses[replica], exc_info=True)
     return None
 
 

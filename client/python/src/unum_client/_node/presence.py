@@ -4,6 +4,7 @@ A replica takes a closed connection for a crash unless a newer stream opens soon
 after its successor is open, and a broken one is replaced at once. Otherwise it only follows the pushes.
 """
 
+import logging
 import selectors
 import socket
 import threading
@@ -16,6 +17,8 @@ from .._backoff import PAUSE_MAX_S, Backoff
 from .._transport import Transport
 from .lease import PRESENCE_LEVEL, Lease
 from .presence_stream import PresenceStream
+
+_LOG = logging.getLogger("unum_client")
 
 OPEN_TIMEOUT_S = 5.0
 # How long a broken stream's own replica has to answer, so that another can do so within the replica's grace period.
@@ -85,6 +88,7 @@ class Presence:
                 self._wait()
                 self._step()
             except Exception:  # noqa: BLE001 - this thread must outlive any failure
+                _LOG.warning("the presence stream failed; it reopens after the next push", exc_info=True)
                 self._forget_stream()
         self._forget_stream()
 
@@ -170,6 +174,7 @@ class Presence:
             self._create_wakeup()
             stream = PresenceStream(self._transport, replica, request, timeout_s)
         except Exception as error:  # noqa: BLE001 - any reply that is not understood is a failed attempt
+            _LOG.debug("cannot open a presence stream: %s", error)
             return error
 
         self._forget_stream()

@@ -12,6 +12,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use unum_catalog::State;
+use unum_proto::model::limits::TTL_MS_MAX;
 use unum_proto::model::{
     Evidence, Instance, Invalid, NodeDescription, NodeKey, NotRegistered, Principal, Push, PushOutcome, Registration,
     RetryReason, Row, StoredTable, TableName, TableSnapshot,
@@ -193,7 +194,7 @@ impl UploadService {
         let mut receipt = Receipt::default();
         for mut push in upload.parts {
             push.epoch = epoch;
-            if upload.part_count > 1 {
+            if upload.part_count > 1 && push.node.ttl_ms < TTL_MS_MAX {
                 push.node.labels.insert(NodeDescription::SINGLE_PUSH_LABEL.to_owned(), "true".to_owned());
             }
             if let Some(key) = upload.key.filter(|_| push.sequence == upload.part_count) {
