@@ -34,8 +34,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".unum.v1.FoundRows")
         .compile_fds(descriptors)?;
     if is_full {
-        let stored =
-            ["catalog", "history", "rollouts", "rules", "services"].map(|name| format!("unum/storage/{name}.proto"));
+        let stored = ["catalog", "history", "operator_tables", "rollouts", "rules", "services"]
+            .map(|name| format!("unum/storage/{name}.proto"));
         let descriptors = protox::compile(stored, [ROOT])?;
         track(&descriptors, &out)?;
         tonic_prost_build::configure().compile_fds(descriptors)?;

@@ -61,6 +61,12 @@ pub enum Action {
         /// That change's revision, or 0 if there was no change or no response.
         newest: u64,
     },
+    /// An increment of the count in the operator table `tally`.
+    Increment,
+    /// A compare-and-set that raises the tally's version by one. `has_won` is false only if the reply said so.
+    Swap { from: u64, holder: u64, has_won: bool },
+    /// A SELECT of the tally.
+    ReadTally(Tally),
     /// A period with an active fault. The outcome has its end time.
     Fault {
         /// The fault's description.
@@ -70,6 +76,15 @@ pub enum Action {
         /// Isolated replicas, which must not answer even if the others have a quorum.
         cut_off: Vec<u64>,
     },
+}
+
+/// The row of the operator table `tally`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tally {
+    pub count: u64,
+    pub version: u64,
+    /// Identifies the swap that set the version.
+    pub holder: u64,
 }
 
 /// Copies of a row that a watch added or removed.

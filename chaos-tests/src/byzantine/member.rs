@@ -231,6 +231,10 @@ impl Replica for PeerService {
         Err(Status::failed_precondition("not the leader"))
     }
 
+    async fn write(&self, _: Request<wire::WriteRequest>) -> Reply<wire::WriteReply> {
+        Err(Status::failed_precondition("not the leader"))
+    }
+
     async fn promised(&self, _: Request<wire::PromisedRequest>) -> Reply<wire::PromisedReply> {
         let claimed = self.observed().claimed;
         let (term, replica) = claimed.map_or((0, 0), |vote| (vote.term, vote.replica));

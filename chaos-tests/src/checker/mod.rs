@@ -7,6 +7,7 @@
 //! - `epochs`: a push from an agent's newer epoch fences its older epochs.
 //! - `removed`: a removed node's rows do not reappear.
 //! - `changes`: at most one of two changes conditional on the same revision succeeds.
+//! - `tally`: increments and compare-and-set on an operator table are linearizable.
 //! - `watches`: after each batch, a watcher holds the result at that batch's revision.
 //! - `quorum`: no write or linearizable read succeeds without a quorum.
 //! - `refused`: valid requests are not rejected.
@@ -24,6 +25,7 @@ pub mod refused;
 pub mod registers;
 pub mod removed;
 pub mod revisions;
+pub mod tally;
 mod verdict;
 pub mod watches;
 pub mod well_formed;
@@ -41,6 +43,7 @@ pub fn check(history: &[Operation]) -> Verdict {
         epochs::check,
         removed::check,
         changes::check,
+        tally::check,
         watches::check,
         quorum::check,
         refused::check,

@@ -89,7 +89,7 @@ impl<'a> OperationIndex<'a> {
                 });
                 stands_before && change.begin_us < end_us
             }),
-            Action::Look { .. } => false,
+            Action::Look { .. } | Action::Increment | Action::Swap { .. } | Action::ReadTally(_) => false,
             Action::Fault { .. } => true,
         }
     }

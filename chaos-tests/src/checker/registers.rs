@@ -87,6 +87,7 @@ fn graph(history: &[Operation], writes: &Writes) -> Graph {
         Action::Write { node, value, .. } => writes.get(node).is_some_and(|of_node| of_node.contains_key(value)),
         // These actions do not access a register.
         Action::Copy { .. } | Action::Remove { .. } | Action::Change { .. } | Action::Look { .. } => false,
+        Action::Increment | Action::Swap { .. } | Action::ReadTally(_) => false,
         Action::Watch { .. } | Action::Fault { .. } => false,
     };
     let mut ends: Vec<(u64, usize)> = (0..history.len())

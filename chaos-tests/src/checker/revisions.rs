@@ -32,6 +32,8 @@ fn regressions(history: &[Operation]) -> Vec<String> {
         let known = if before > 0 { ends[before - 1].1 } else { 0 };
         let back = match operation.action {
             Action::Read { .. } | Action::Watch { .. } | Action::Look { .. } => revision < known,
+            // A retry of a write reports the revision at which it found the first attempt.
+            Action::Increment | Action::Swap { .. } | Action::ReadTally(_) => revision < known,
             Action::Write { .. } | Action::Change { .. } => revision <= known,
             // A duplicate push returns the original's revision, and a removal returns none.
             Action::Copy { .. } | Action::Remove { .. } | Action::Fault { .. } => false,

@@ -33,6 +33,15 @@ pub struct Coverage {
     pub changed: u64,
     /// Configuration changes that were not applied.
     pub not_changed: u64,
+    /// Acknowledged increments in an operator table.
+    #[serde(default)]
+    pub increments: u64,
+    /// Compare-and-set writes that changed their row.
+    #[serde(default)]
+    pub swaps_won: u64,
+    /// Those that found it changed.
+    #[serde(default)]
+    pub swaps_lost: u64,
     /// Pushes that were refused after a newer epoch of their agent had begun.
     pub old_epochs_refused: u64,
     /// The longest gap between acknowledged writes.
@@ -71,7 +80,7 @@ impl Coverage {
 
     fn count(&mut self, operation: &Operation, faults: &[(u64, u64)]) {
         match (&operation.action, &operation.outcome) {
-            (Action::Fault { .. } | Action::Look { .. }, _) => {}
+            (Action::Fault { .. } | Action::Look { .. } | Action::ReadTally(_), _) => {}
             (Action::Watch { changes }, _) => self.watch_batches += u64::from(!changes.is_empty()),
             (Action::Copy { .. }, Outcome::Done { .. }) => self.copies += 1,
             (Action::Copy { .. }, Outcome::Refused { .. }) => self.copies_refused += 1,
@@ -80,6 +89,9 @@ impl Coverage {
             (_, Outcome::Failed { .. } | Outcome::Refused { .. }) => self.failed += 1,
             (_, Outcome::Unknown { .. } | Outcome::Nonsense { .. }) => self.unknown += 1,
             (Action::Write { .. }, Outcome::Done { .. }) => self.writes += 1,
+            (Action::Increment, Outcome::Done { .. }) => self.increments += 1,
+            (Action::Swap { has_won: true, .. }, Outcome::Done { .. }) => self.swaps_won += 1,
+            (Action::Swap { .. }, Outcome::Done { .. }) => self.swaps_lost += 1,
             (Action::Remove { .. }, Outcome::Done { .. }) => self.removed += 1,
             (Action::Change { .. }, Outcome::Done { .. }) => self.changed += 1,
             (Action::Read { .. }, Outcome::Done { end_us, .. }) => {

@@ -22,6 +22,7 @@ const WORKLOAD: Workload = Workload {
     watchers: 3,
     removed: 2,
     changers: 2,
+    operators: 0,
     agents_die: true,
     pause_max: PAUSE_MAX,
 };
@@ -154,6 +155,19 @@ pub const ALL: &[Scenario] = &[
             step(Fault::Cut(Link::ClientsAtOne), 1500),
         ],
         &[READ, MOVE],
+    ),
+    scenario(
+        "operator-tables",
+        "increments and compare-and-set on an operator table, with retries, under leader kills and partitions",
+        Rig { workload: Workload { writers: 2, readers: 2, watchers: 0, operators: 9, ..WORKLOAD }, ..HOSTS },
+        &[
+            step(Fault::Kill(Leader), 0),
+            step(Fault::Kill(Leader), 2000),
+            step(Fault::Cut(Link::LeaderAlone), 2500),
+            step(Fault::Cut(Link::ToLeader), 2500),
+            step(Fault::Cut(Link::FromLeader), 2500),
+        ],
+        &[MOVE, Requirement::RaceWrites],
     ),
     scenario(
         "partition-of-five",

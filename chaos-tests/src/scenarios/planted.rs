@@ -63,6 +63,12 @@ pub const PLANTED: &[Planted] = &[
     planted("trust-own-lead", "partition", &["answered by an isolated replica"], 120),
     planted("trust-own-lead", "kill-many", &["answered without a quorum"], 120),
     planted("forget-vote", "kill-many", &["the vote is older"], 120),
+    planted(
+        "evaluate-retry",
+        "operator-tables",
+        &["increments are not linearizable", "swaps are not linearizable"],
+        120,
+    ),
     planted("resurrect", "blackhole", &["removed before"], 300),
     planted("ack-before-sync", "power-cut", LOST, 300),
     planted("swap-unsynced", "power-cut", LOST, 300),

@@ -70,6 +70,8 @@ pub enum Requirement {
     RefuseOldEpochs,
     /// Both a successful and a rejected conditional configuration change.
     RaceChanges,
+    /// Both a won and a lost compare-and-set on an operator table.
+    RaceWrites,
     /// An acknowledged node removal.
     RemoveNodes,
     /// Duplicate pushes, sent concurrently or late.
@@ -89,6 +91,7 @@ impl Requirement {
             Self::RefuseOldEpochs => (covered.old_epochs_refused > 0, "no push of an older epoch was refused"),
             Self::RaceChanges if covered.changed == 0 => (false, "no configuration change was committed"),
             Self::RaceChanges => (covered.not_changed > 0, "no configuration change lost a conflict"),
+            Self::RaceWrites => (covered.swaps_won > 0 && covered.swaps_lost > 0, "no writes of a row raced"),
             Self::CopyPushes if covered.copies == 0 => (false, "no duplicate push was answered"),
             Self::CopyPushes => (covered.copies_refused > 0, "no duplicate push arrived after a newer push"),
             Self::RemoveNodes => (covered.removed > 0, "no node was removed"),

@@ -35,6 +35,7 @@ const WORKLOAD: Workload = Workload {
     watchers: 0,
     removed: 0,
     changers: 0,
+    operators: 0,
     agents_die: false,
     pause_max: PAUSE_MAX,
 };

@@ -51,6 +51,7 @@ const WORKLOAD: Workload = Workload {
     watchers: 0,
     removed: 1,
     changers: 1,
+    operators: 0,
     agents_die: true,
     pause_max: PAUSE_MAX,
 };

@@ -49,7 +49,11 @@ pub(super) async fn run(endpoints: Endpoints, context: Context) -> Following {
             }
             Some(last) => follower.wait_for_change(last, WAIT_MAX),
         };
-        following.record(next.await);
+        match next.await {
+            // Without a quorum, the first result may be of any age, and says so.
+            Ok(LiveResult { error: Some(_), .. }) if following.recorded.is_none() => tokio::time::sleep(WAIT_MAX).await,
+            next => following.record(next),
+        }
     }
 }
 

@@ -8,6 +8,7 @@
 //! - `watchers` and `followers`: watches and live queries of all registers, which fail over between replicas.
 //! - `removed_nodes`: nodes that are removed and register again.
 //! - `changes`: compare-and-set configuration changes.
+//! - `operators`: increments and compare-and-set on an operator table.
 //!
 //! Retries are left to the SDK, as in a real application.
 
@@ -16,6 +17,7 @@ mod context;
 mod duplicate_pushes;
 mod followers;
 mod ledger;
+mod operators;
 mod readers;
 mod removed_nodes;
 mod watchers;
@@ -48,6 +50,8 @@ pub struct Workload {
     pub removed: u32,
     /// Clients that change the configuration.
     pub changers: u32,
+    /// Clients that write an operator table.
+    pub operators: u32,
     /// Whether writers simulate crashes and restart with a new epoch.
     pub agents_die: bool,
     /// The maximum pause between a client's operations.
@@ -118,6 +122,9 @@ impl Traffic {
         }
         for number in 0..workload.changers {
             tasks.spawn(changes::run(Endpoints::new(replicas, user, number as usize), Arc::clone(&known), context()));
+        }
+        for number in 0..workload.operators {
+            tasks.spawn(operators::run(Endpoints::new(replicas, user, number as usize), context()));
         }
         for _ in 0..workload.readers {
             let clients = replicas.iter().map(|(id, addr)| readers::ReplicaSession::new(*id, addr, user));

@@ -103,7 +103,7 @@ async fn sql_command_returns_expected_rows_and_exit_codes() -> anyhow::Result<()
     refused(&sql("SELECT * FROM nodess")?, 1, &["unknown table unum.nodess; did you mean nodes?"]);
     refused(&sql("DESC nodess")?, 1, &["unknown table unum.nodess; did you mean nodes?"]);
     refused(&sql("SELECT cpuu FROM nodes")?, 1, &["cpuu"]);
-    refused(&sql("DELETE FROM nodes")?, 1, &["DELETE FROM is not supported; rows change only when nodes push them"]);
+    refused(&sql("DELETE FROM nodes")?, 1, &["DELETE FROM is not supported", "only when nodes push them"]);
     refused(&sql("INSERT INTO nodes SELECT 1")?, 1, &["INSERT INTO is not supported"]);
     refused(&sql("COPY nodes TO '/tmp/x'")?, 1, &["COPY is not supported"]);
     let many = "WITH RECURSIVE n AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM n WHERE i < 500) SELECT i FROM n";

@@ -85,6 +85,7 @@ async fn mysql_drivers_authenticate_over_tls() -> anyhow::Result<()> {
     let root = cluster.client_of_all()?;
     root.query("CREATE USER ann IDENTIFIED BY 'correct: horses'").await?;
     root.query("GRANT reader TO ann").await?;
+    root.query("GRANT NODE_ADMIN TO ann").await?;
     let authority =
         cluster.authority.clone().context("the cluster has no CA")?.issue("user/root")?.join("replicas-authority.pem");
     let (host, port) = cluster.member(1).mysql_addr.split_once(':').context("a port")?;

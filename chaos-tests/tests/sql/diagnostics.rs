@@ -49,7 +49,7 @@ async fn errors_have_the_same_code_over_grpc_and_http() -> Result<()> {
     for (sql, code, position) in [
         ("SELECT 1\n)", "syntax", Some((2, 1))),
         ("SELECT * FROM cluster_absent", "unknown_table", None),
-        ("INSERT INTO t VALUES (1)", "read_only", None),
+        ("INSERT INTO nodes VALUES (1)", "read_only", None),
         ("KILL 123456789", "not_found", None),
     ] {
         let failure = client.query(sql).await.unwrap_err();

@@ -5,6 +5,7 @@ mod diagnostics;
 mod exhaustion;
 mod large_results;
 mod mysql_answers;
+mod operator_tables;
 mod queries;
 mod query_memory;
 mod slt;

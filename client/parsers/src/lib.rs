@@ -109,6 +109,8 @@ pub struct Parsed {
     pub warnings: Vec<String>,
     /// The columns whose numbers lost digits. They keep them if [`Existing`] has the column as TEXT.
     pub rounded_columns: Vec<String>,
+    /// The declared columns that the input does not have. They are NULL in every row.
+    pub absent_columns: Vec<String>,
 }
 
 /// Input whose columns are typed, but whose cells are still text.
@@ -128,7 +130,9 @@ impl Draft {
             Table::of(TableSchema::new(self.name.clone(), columns)?, rows).with_declared_types(self.has_declared_types);
         let report = std::mem::take(&mut self.sheet.report);
         let format = self.format;
+        let absent = self.columns.iter().filter(|(_, source)| source.is_none());
         Ok(Parsed {
+            absent_columns: absent.map(|(column, _)| column.name.to_string()).collect(),
             table,
             format,
             dialect: report.dialect,

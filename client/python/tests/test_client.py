@@ -34,6 +34,20 @@ def test_manual_example_runs(endpoint, certs):
     assert output.splitlines() == re.findall("  # (.*)", example)
 
 
+def test_writes_report_their_counts_and_typed_errors(client, endpoint, certs):
+    client.query("CREATE TABLE teams (id INT PRIMARY KEY, name VARCHAR(3))")
+    cursor = dbapi.connect(endpoint, certs=certs).cursor()
+    cursor.executemany("INSERT INTO teams VALUES (?, ?)", [(1, "a"), (2, "b")])
+    assert cursor.rowcount == 2
+    result = client.query("UPDATE teams SET name = ?", ["a"])
+    assert (result.affected_rows, result.matched_rows) == (1, 2)
+    with pytest.raises(errors.IntegrityError, match="duplicate entry '1'"):
+        client.query("INSERT INTO teams VALUES (1, 'c')")
+    with pytest.raises(errors.DataError, match="too long"):
+        client.query("INSERT INTO teams VALUES (3, 'long')")
+    client.query("DROP TABLE teams")
+
+
 def test_pushed_values_are_read_back_unchanged(client):
     row = {"flag": True, "low": -(2**63), "high": 2**64 - 1, "ratio": 0.1, "whole": 2.0, "absent": None}
     row |= {"moment": datetime.fromisoformat("2024-02-29 01:02:03.000004")}

@@ -34,7 +34,7 @@ def test_iterating_over_a_batch_yields_its_rows(client):
 
 def test_insert_names_push(client):
     with pytest.raises(unum_client.NotSupportedError, match="push"):
-        client.query("INSERT INTO jobs VALUES (1)")
+        client.query("INSERT INTO cluster_jobs VALUES (1)")
 
 
 def test_async_code_calls_the_client_in_a_thread(client, recwarn):

@@ -56,7 +56,8 @@ pub(crate) fn write(
     // USE, SET and KILL have no rows to show.
     if result.schema.fields().is_empty() {
         if matches!(format, Format::Table | Format::Vertical) {
-            writeln!(out, "ok{}", footer(result, took))?;
+            let done = result.affected_rows().map_or("ok".to_owned(), |rows| format!("{} affected", row_count(rows)));
+            writeln!(out, "{done}{}", footer(result, took))?;
         }
         return Ok(out.flush()?);
     }
@@ -272,7 +273,7 @@ mod tests {
     fn result_of(batch: RecordBatch) -> QueryResult {
         let rows = batch.num_rows() as u64;
         let header = ResultHeader { revision: 118, replica: 2.into(), nodes_up: 2, nodes_total: 2 };
-        let footer = ResultFooter { rows, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
+        let footer = ResultFooter { rows, ..ResultFooter::default() };
         QueryResult::from_batch(header, footer, batch)
     }
 

@@ -124,7 +124,7 @@ fn with_counts(batch: &WatchBatch, has_revision: bool) -> Result<QueryResult, Ar
     let columns = added.chain(names.zip(rows.columns().iter().cloned()));
     let rows = RecordBatch::try_from_iter_with_nullable(columns.map(|(name, array)| (name, array, true)))?;
     let QueryResult { revision, replica, nodes_up, nodes_total, elapsed, .. } = batch.rows;
-    let footer = ResultFooter { rows: rows.num_rows() as u64, elapsed, warnings: Vec::new(), session: None };
+    let footer = ResultFooter { rows: rows.num_rows() as u64, elapsed, ..ResultFooter::default() };
     Ok(QueryResult::from_batch(ResultHeader { revision, replica, nodes_up, nodes_total }, footer, rows))
 }
 

@@ -1,7 +1,6 @@
 //! The interface through which the report runs SQL, and its implementation for the SDK's client.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -191,7 +190,7 @@ pub(crate) fn quote_all<'a>(texts: impl IntoIterator<Item = &'a str>) -> String 
 /// Converts rows through the SDK, so that their values equal those of `unum report`.
 pub fn records_of(batch: RecordBatch) -> Result<Vec<Record>, String> {
     let header = ResultHeader { revision: 0, replica: ReplicaId::from(0), nodes_up: 0, nodes_total: 0 };
-    let footer = ResultFooter { rows: 0, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
+    let footer = ResultFooter::default();
     let result = QueryResult::from_batch(header, footer, batch);
     let mut records = Vec::new();
     for row in result.rows() {

@@ -32,6 +32,8 @@ pub enum ErrorCode {
     Other,
     /// The columns of a watched result changed.
     SchemaChanged,
+    /// An operator table already has a row with this primary key.
+    DuplicateKey,
 }
 
 impl ErrorCode {
@@ -48,6 +50,7 @@ impl ErrorCode {
             DiagnosticCode::PermissionDenied => Self::PermissionDenied,
             DiagnosticCode::OutcomeUnknown => Self::OutcomeUnknown,
             DiagnosticCode::SchemaChanged => Self::SchemaChanged,
+            DiagnosticCode::DuplicateKey => Self::DuplicateKey,
             _ => Self::Other,
         }
     }

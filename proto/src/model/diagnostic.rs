@@ -131,6 +131,8 @@ codes! {
         Timeout "timeout" "The time limit expired.",
         Killed "killed" "The statement was cancelled.",
         Conflict "conflict" "The current state of the cluster rejects the change.",
+        DuplicateKey "duplicate_key" "An operator table already has a row with this primary key.",
+        InvalidRow "invalid_row" "A row does not fit the columns of an operator table.",
         LeaseHeld "lease_held" "Another publisher holds the lease on the node's name.",
         KeyExpired "key_expired" "The cluster no longer knows whether a push with this idempotency key was applied.",
         OtherCluster "other_cluster" "The replica belongs to another cluster than the request names.",

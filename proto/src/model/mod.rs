@@ -70,7 +70,7 @@ pub use push::ALL_TABLES_LABEL;
 pub use push::{
     NodeDescription, Push, PushOutcome, PushRetry, RetryReason, TableRefusal, TableSnapshot, UnchangedTable,
 };
-pub use query::{Consistency, Query, ResultFooter, ResultHeader, SqlSession};
+pub use query::{Consistency, Query, ResultFooter, ResultHeader, SqlSession, WrittenRows};
 pub use schema::{Column, TableSchema};
 pub use schema_cache::{SchemasSeen, SchemasSent};
 pub use stored_table::{DescriptionEdit, POSITION_LABEL_PREFIX, StoredColumn, StoredTable};

@@ -33,6 +33,8 @@ pub struct Query {
     pub parameters: Vec<Value>,
     /// A memory limit that can only lower the replica's limit. `None` selects the replica's limit.
     pub memory_bytes_max: Option<NonZeroU64>,
+    /// In a retry, the time since the first attempt began. Otherwise zero.
+    pub retry_age: Duration,
 }
 
 /// The state set by USE and SET, and the latest warnings. It is sent with each request instead of being stored on a
@@ -48,6 +50,9 @@ pub struct SqlSession {
 }
 
 impl SqlSession {
+    /// The variable behind `ROW_COUNT()`. Only a write of rows leaves it set.
+    pub const ROW_COUNT: &str = "row_count";
+
     /// Creates a session, checking its size limits.
     pub fn new(
         schema: String,
@@ -75,6 +80,10 @@ impl SqlSession {
             }
             let news = changed.variables.iter().filter(|(name, value)| sent.variables.get(*name) != Some(*value));
             self.variables.extend(news.map(|(name, value)| (name.clone(), value.clone())));
+        }
+        self.variables.remove(Self::ROW_COUNT);
+        if let Some(written) = footer.written.filter(|_| self.variables.len() < SESSION_VARIABLES_MAX) {
+            self.variables.insert(Self::ROW_COUNT.to_owned(), written.affected.to_string());
         }
         // Truncate the warnings so that the next request stays within the session limits.
         let cut = |warning: &Diagnostic| {
@@ -155,6 +164,7 @@ impl Query {
             change_key: String::new(),
             parameters: Vec::new(),
             memory_bytes_max: None,
+            retry_age: Duration::ZERO,
         })
     }
 }
@@ -173,7 +183,7 @@ pub struct ResultHeader {
 }
 
 /// Result metadata sent after the last row.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ResultFooter {
     /// The number of rows in the result.
     pub rows: u64,
@@ -183,4 +193,16 @@ pub struct ResultFooter {
     pub warnings: Vec<Diagnostic>,
     /// The new session state, if the statement changed it.
     pub session: Option<SqlSession>,
+    /// The row counts, if the statement wrote an operator table.
+    pub written: Option<WrittenRows>,
+}
+
+/// The row counts of an `INSERT`, `REPLACE`, `UPDATE` or `DELETE`, as MySQL reports them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WrittenRows {
+    /// The rows that were inserted, changed or deleted. One that `REPLACE` or `ON DUPLICATE KEY UPDATE` changes counts
+    /// twice.
+    pub affected: u64,
+    /// The same, and the rows that were set to the values that they had.
+    pub matched: u64,
 }

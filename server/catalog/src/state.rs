@@ -77,6 +77,8 @@ registry! {
     pub(crate) declared_types: tables::declared_types::TypeDeclarations,
     pub(crate) appended: tables::rows::AppendedMarks,
     pub(crate) presences: nodes::presence::Presences,
+    pub(crate) operator_tables: tables::operator::Definitions,
+    pub(crate) receipts: tables::operator::Receipts,
 }
 
 impl State {

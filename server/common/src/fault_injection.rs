@@ -46,6 +46,8 @@ pub enum Bug {
     SkipStage,
     /// A live query ignores some changes.
     SkipRun,
+    /// The retry of a write of rows is evaluated again.
+    EvaluateRetry,
 }
 
 /// The environment variable that selects the bug.
@@ -54,7 +56,7 @@ pub const VARIABLE: &str = "UNUM_PLANTED_BUG";
 
 #[cfg(any(debug_assertions, feature = "planted-bugs"))]
 impl Bug {
-    const ALL: [(&'static str, Self); 20] = [
+    const ALL: [(&'static str, Self); 21] = [
         ("skip-barrier", Self::SkipBarrier),
         ("reuse-round", Self::ReuseRound),
         ("trust-own-lead", Self::TrustOwnLead),
@@ -75,6 +77,7 @@ impl Bug {
         ("wrong-base", Self::WrongBase),
         ("skip-stage", Self::SkipStage),
         ("skip-run", Self::SkipRun),
+        ("evaluate-retry", Self::EvaluateRetry),
     ];
 }
 

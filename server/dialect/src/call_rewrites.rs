@@ -5,6 +5,7 @@ use sqlparser::ast::{
     Statement, WindowType,
 };
 use sqlparser::parser::Parser;
+use unum_proto::model::SqlSession;
 
 use super::Dialect;
 use super::expr::{call, null, number, object_name, operate, operator, plain_args, row_text, text, unnamed};
@@ -178,6 +179,10 @@ pub(crate) fn rewrite(mut function: Function, context: &Context<'_>) -> Result<E
         ("found_rows", []) if context.dialect() == Dialect::Current => {
             let remedy = "select COUNT(*) OVER () beside the rows, or run a SELECT COUNT(*)";
             return Err(Error::Invalid(format!("FOUND_ROWS() is not supported; {remedy}")));
+        }
+        ("row_count", []) if context.dialect() == Dialect::Current => {
+            let count = context.session().variables.get(SqlSession::ROW_COUNT).and_then(|count| count.parse().ok());
+            Some(number(&count.unwrap_or(0_u64).to_string()))
         }
         ("found_rows" | "row_count" | "last_insert_id", []) => Some(number("0")),
         _ => of_time(&name, &args, context.time_zone())?,

@@ -1,12 +1,13 @@
 //! Statement errors, grouped by what the user should do next.
 
 use datafusion::error::DataFusionError;
+use serde::{Deserialize, Serialize};
 use sqlparser::parser::ParserError;
 
 use crate::error_messages;
 
-/// The reason a statement failed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+/// The reason a statement failed. The leader sends that of a write to other replicas, with the variants' names.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Error {
     /// The statement is invalid and must be corrected.
     #[error("{0}")]
@@ -70,7 +71,7 @@ impl Error {
 }
 
 /// A semantic error in a statement that parses and refers only to existing objects.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ErrorKind {
     /// A column name matches several tables.
     Ambiguous,
@@ -100,12 +101,28 @@ pub enum ErrorKind {
     ViewVariable,
     /// A view's column list and its SELECT differ in length.
     ViewColumnCount,
-    /// Two columns of a view have the same name.
+    /// Two columns of a view or an operator table have the same name.
     DuplicateColumn,
+    /// Two rows of an operator table would have the same key.
+    DuplicateKey,
+    /// A row has more or fewer values than there are columns.
+    ValueCount,
+    /// A NOT NULL column would be NULL.
+    NullValue,
+    /// A NOT NULL column has neither a value nor a default.
+    NoDefault,
+    /// A value does not have its column's type.
+    WrongType,
+    /// A value is out of its column's range.
+    ColumnRange,
+    /// A value or a row is too long.
+    TooLong,
+    /// An operator table would exceed its limits.
+    TableFull,
 }
 
 /// The kind of object that a name refers to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Named {
     Schema,
     Table,

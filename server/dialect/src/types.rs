@@ -128,6 +128,11 @@ impl Type {
         }
     }
 
+    /// The DECIMAL type that displays a quotient's hidden digits.
+    pub fn with_all_digits(self) -> Self {
+        Self::decimal(self.digits().0, self.kept())
+    }
+
     /// The type without hidden digits, used for output, sorting and grouping.
     pub fn plain(self) -> Self {
         match self {

@@ -151,7 +151,7 @@ pub const IN_READ_ONLY_TRANSACTION: &str = "in_read_only_transaction";
 /// The revision that the session's snapshot transaction reads, or 0.
 pub const SNAPSHOT_REVISION: &str = "snapshot_revision";
 /// The row limit for a SELECT without LIMIT.
-pub(crate) const SQL_SELECT_LIMIT: &str = "sql_select_limit";
+pub const SQL_SELECT_LIMIT: &str = "sql_select_limit";
 /// The connection's idle timeout, in seconds.
 pub const WAIT_TIMEOUT: &str = "wait_timeout";
 /// The roles that are active in the session.

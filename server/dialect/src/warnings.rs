@@ -22,6 +22,11 @@ pub fn taken() -> Vec<Diagnostic> {
     running::with(take).unwrap_or_default().into_values().collect()
 }
 
+/// Whether the current statement has raised a warning.
+pub fn has_any() -> bool {
+    running::with(|running| !running.warnings.lock().is_empty()).unwrap_or_default()
+}
+
 /// Returns the MySQL error code for a warning.
 pub fn code(warning: &Diagnostic) -> i64 {
     match warning.code {

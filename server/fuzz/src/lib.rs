@@ -22,7 +22,7 @@ mod replica;
 mod report_time;
 mod rows;
 mod served;
-mod sql;
+pub mod sql;
 mod statement_shape;
 mod store_record;
 

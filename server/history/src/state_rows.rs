@@ -32,7 +32,9 @@ pub(crate) fn node_rows<'a>(
         let count = table.packed_runs(key, snapshot).map(|run| run.rows.len() as u64).sum();
         let mut reading = Reading { sample, status: NodeStatus::Removed, came: snapshot.came(), rows: count };
         let has_left = has_marks && state.tables.get(name).is_none_or(|live| !live.snapshots.contains_key(key));
-        if !has_left {
+        if table.is_operator_table() {
+            reading.status = NodeStatus::Up;
+        } else if !has_left {
             let absent = || Error::Invalid(format!("cannot sample node {key}: it is not in the catalog"));
             let node = state.nodes.get(key).ok_or_else(absent)?;
             reading.status = node.status_of(Some(name.as_str()));

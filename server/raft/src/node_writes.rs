@@ -43,6 +43,10 @@ impl Group {
         loop {
             self.node_writes.arrival().await;
             let batch = self.node_writes.take(Command::BATCHED_MAX);
+            // All were withdrawn or have waited too long.
+            if batch.is_empty() {
+                continue;
+            }
             let is_burst = batch.len() > 1;
             tokio::select! {
                 () = self.write_together(batch) => {}
@@ -127,6 +131,15 @@ mod tests {
         assert_eq!(register(&group, 0..1).await.1, 1);
         assert_eq!(register(&group, 0..1_500).await.1, 2);
         assert_eq!(group.newest.state().publishers.len(), 1_500);
+    }
+
+    #[tokio::test]
+    async fn withdrawn_write_makes_no_entry() {
+        let group = group_of_one().await;
+        let node = NodeKey::parse("web", "a").unwrap();
+        drop(group.node_writes.enqueue(&Command::Release { at_us: 0, node, epoch: 1 }).unwrap());
+        tokio::task::yield_now().await;
+        assert_eq!(register(&group, 0..1).await.1, 1);
     }
 
     #[tokio::test]

@@ -3,7 +3,7 @@
 use unum_proto::model::{Diagnostic, DiagnosticCode as Code};
 use unum_proto::syntax_error;
 use unum_raft::BarrierError;
-use unum_sql::Named;
+use unum_sql::{ErrorKind, Named};
 
 use super::error::Error;
 use crate::live;
@@ -13,7 +13,7 @@ impl Error {
         let code = match self {
             Self::Sql(error) => code_of_statement(error),
             Self::Barrier(BarrierError::Overloaded { .. }) | Self::TooMany(_) => Code::Overloaded,
-            Self::Barrier(_) | Self::Stopping { .. } | Self::KillFailed { .. } => Code::Unavailable,
+            Self::Barrier(_) | Self::NoLeader(_) | Self::Stopping { .. } | Self::KillFailed { .. } => Code::Unavailable,
             Self::Deadline(_) | Self::Interrupted(_) => Code::Timeout,
             Self::Killed(_) | Self::Gone => Code::Killed,
             Self::NoQuery(_) => Code::NotFound,
@@ -32,8 +32,12 @@ impl Error {
 }
 
 fn code_of_statement(error: &unum_sql::Error) -> Code {
+    use ErrorKind::{ColumnRange, NoDefault, NullValue, TooLong, ValueCount, WrongType};
     use unum_sql::Error;
     match error {
+        Error::Wrong(ErrorKind::DuplicateKey, _) => Code::DuplicateKey,
+        Error::Wrong(ErrorKind::TableFull, _) => Code::LimitExceeded,
+        Error::Wrong(ValueCount | NullValue | NoDefault | WrongType | ColumnRange | TooLong, _) => Code::InvalidRow,
         Error::Invalid(_) | Error::Wrong(..) => Code::InvalidRequest,
         Error::Unavailable(_) => Code::HistoryUnavailable,
         Error::TooFewSamples(_) => Code::TooFewSamples,

@@ -46,6 +46,9 @@ pub enum Error {
     /// The client is no longer waiting for the result.
     #[error("the client disconnected")]
     Gone,
+    /// No leader took a write, which changed nothing.
+    #[error("cannot write now: {0}; nothing was changed")]
+    NoLeader(String),
     /// The change may or may not have committed.
     #[error(
         "{0}; the outcome of the change is unknown: check whether it was applied (config_changes lists \
@@ -131,6 +134,7 @@ impl Error {
             // These errors already state the outcome.
             Self::Sql(_)
             | Self::TooMany(_)
+            | Self::NoLeader(_)
             | Self::ChangeUnknown(_)
             | Self::ChangeEnded(_)
             | Self::KillUnknown(_)

@@ -14,7 +14,7 @@ use unum_catalog::tables::columnar::Rows;
 use unum_common::tunable::Tunable;
 use unum_dialect::syntax::modes::has_no_escapes;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, current_schema};
-use unum_dialect::syntax::{Digest, Tokens};
+use unum_dialect::syntax::{Digest, Fingerprint, Tokens};
 use unum_dialect::variables;
 use unum_dialect::variables::Context;
 use unum_proto::model::limits::SQL_BYTES_MAX;
@@ -212,10 +212,33 @@ impl Engine {
                 self.run(&view, (plan, values), plan.bound(&view, values)?, self.planner.tasks(memory, plan))
             }
             Read::Kept(CachedRead { sql, parameters, .. }) => {
-                let select = self.again(&Tokens::parse(sql)?.bind(parameters)?, &view)?;
+                let tokens = Tokens::parse(sql)?.bind(parameters)?;
+                let select = Self::select(&tokens, tokens.fingerprint(&place(&view.session)), &view)?;
                 self.plan_and_run(view, &select, memory).await
             }
         }
+    }
+
+    /// Executes a query that a write has built from its own tokens.
+    pub(crate) async fn execute_tokens(
+        &self,
+        tokens: &Tokens,
+        view: Arc<ReadContext>,
+        memory: &Arc<QueryMemory>,
+    ) -> Result<Execution, Error> {
+        // Nobody sees the names of its columns, which would otherwise be part of the key.
+        let fingerprint = Fingerprint::new(tokens.all(), &place(&view.session), " write");
+        let is_small = |fingerprint: &Fingerprint| fingerprint.literal_bytes() <= INLINE_STATEMENT_BYTES_MAX;
+        let fingerprint = fingerprint.filter(is_small);
+        if let Some(Found { plan, values, .. }) =
+            fingerprint.as_ref().and_then(|fingerprint| self.plans.get(fingerprint))
+            && plan.serves(&view)
+        {
+            return self.run(&view, (&plan, &values), plan.bound(&view, &values)?, self.planner.tasks(memory, &plan));
+        }
+        let mut select = Self::select(tokens, fingerprint, &view)?;
+        select.is_stored = true;
+        self.plan_and_run(view, &select, memory).await
     }
 
     /// Validates `CREATE VIEW` or `DROP VIEW`. Returns the change to commit, and the statement's warnings.
@@ -233,13 +256,12 @@ impl Engine {
         })
     }
 
-    /// Parses a statement whose cached plan is out of date.
-    fn again(&self, tokens: &Tokens, view: &ReadContext) -> Result<Box<Select>, Error> {
+    /// Parses a statement that is known to be a query.
+    fn select(tokens: &Tokens, fingerprint: Option<Fingerprint>, view: &ReadContext) -> Result<Box<Select>, Error> {
         let own = view.own.to_string();
-        let fingerprint = tokens.fingerprint(&place(&view.session));
         match statement::parse(tokens, fingerprint, &view.context(&own))? {
             Statement::Select(select) => Ok(select),
-            Statement::Command(_) => Err(Error::Internal("a statement with a cached plan is not a SELECT".into())),
+            Statement::Command(_) => Err(Error::Internal("the statement is not a SELECT".into())),
         }
     }
 

@@ -12,6 +12,8 @@
 //!    name, the cluster members, running queries). The plan streams record batches under memory, row and byte limits
 //!    (`exec`). Point lookups by string equality bypass the physical operators ([`Engine::look_up`]).
 //!
+//! `write` evaluates a statement on an operator table as such reads, and returns the rows that it changes.
+//!
 //! `history` answers `AS OF`, the tables of schema `history` and its table functions from the replica's sample files.
 //!
 //! Only `prepare` classifies statements; all other code relies on the resulting [`Prepared`].
@@ -35,6 +37,7 @@ pub mod statement;
 pub mod tables;
 pub mod values;
 pub mod watch;
+mod write;
 
 /// Maintenance of the stored counter increases that history queries read.
 pub mod increases {
@@ -53,9 +56,12 @@ pub use optimizer::workarounds::disable_workaround;
 pub use plan::local_times::LOCAL_TIME;
 pub use plan::origins::{Origin, Origins};
 pub use prepared::{Action, Prepared, Read};
+pub use statement::define_table::TableDefinition;
+pub use statement::write::Write;
 pub use statement::{
     Command, KillSession, NewView, StatementText, ViewChange, configure, heads, transaction, with_values, would_change,
 };
+pub use tables::information_schema::operator_tables::value_text;
 pub use tables::information_schema::pushed::instance;
 pub use tables::information_schema::pushed_audit_log::writes_audit_entries;
 pub use tables::lookup::SmallRows;
@@ -76,3 +82,4 @@ pub use unum_dialect::variables::{
 };
 pub use unum_dialect::{Error, ErrorKind, Named};
 pub use unum_dialect::{running, warnings};
+pub use write::check_definition;

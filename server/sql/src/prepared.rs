@@ -57,7 +57,7 @@ impl Prepared {
         match &self.action {
             Action::Read(read) => read.is_query(),
             Action::Command(Command::SetSession(new)) => new.evaluated.as_ref().is_some_and(|set| set.reads_tables),
-            Action::Command(_) => false,
+            Action::Command(command) => matches!(command, Command::Write(_)),
         }
     }
 
@@ -95,6 +95,8 @@ impl Prepared {
                 | Command::Kill { .. }
                 | Command::KillSession(_)
                 | Command::RecordEvent { .. }
+                | Command::DefineTable(_)
+                | Command::Write(_)
                 | Command::View(_)
                 | Command::Collector(_)
                 | Command::TableOptions(_)

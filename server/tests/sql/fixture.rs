@@ -320,6 +320,15 @@ impl Fixture {
             Action::Command(SqlCommand::KillSession(kill)) => {
                 return Err(Error::Invalid(format!("{kill:?} requires a cluster")));
             }
+            Action::Command(SqlCommand::DefineTable(definition)) => {
+                unum_sql::check_definition(&definition, &self.view())?;
+                return Err(Error::Invalid("an operator table requires a cluster".into()));
+            }
+            Action::Command(SqlCommand::Write(write)) => {
+                let memory = &QueryMemory::new(LIMITS.memory_bytes, CancellationToken::new());
+                self.engine.evaluate_write(&write, Arc::into_inner(self.view()).unwrap(), memory).await?;
+                return Err(Error::Invalid("a write requires a cluster".into()));
+            }
             Action::Command(SqlCommand::BeginSnapshot(session)) => {
                 self.session = *session;
                 return Ok(None);

@@ -44,6 +44,7 @@ pub(super) async fn run(mut setup: Setup) -> anyhow::Result<()> {
         watchers: 1,
         removed: 1,
         changers: 2,
+        operators: 2,
         agents_die: true,
         pause_max,
     };

@@ -123,6 +123,39 @@ def sqlalchemy():
         assert connection.execute(sqlalchemy.select(nodes.c.id).where(nodes.c.node_type == "unum")).scalar() == "unum_1"
 
 
+def sqlalchemy_writes():
+    from sqlalchemy import Boolean, Column, DateTime, Integer, MetaData, String, Table, exc, orm
+
+    class Base(orm.DeclarativeBase):
+        pass
+
+    class Owner(Base):
+        __tablename__ = "owners"
+        id = Column(Integer, primary_key=True, autoincrement=False)
+        team = Column(String(20), nullable=False)
+        on_call = Column(Boolean)
+        since = Column(DateTime)
+
+    autocommit, since = engine().execution_options(isolation_level="AUTOCOMMIT"), datetime.datetime(2024, 2, 29, 1, 2, 3)
+    Base.metadata.create_all(autocommit)
+    with orm.Session(autocommit) as session:
+        session.add_all([Owner(id=1, team="it's ä", on_call=True, since=since), Owner(id=2, team="b")])
+        session.commit()
+        session.get(Owner, 1).on_call = False
+        session.delete(session.get(Owner, 2))
+        session.commit()
+    reflected = Table("owners", MetaData(), autoload_with=autocommit)
+    assert list(reflected.primary_key.columns.keys()) == ["id"]
+    with engine().connect() as in_transaction:
+        try:
+            in_transaction.execute(reflected.delete())
+            raise AssertionError("a write in a transaction ran")
+        except exc.OperationalError as error:
+            assert "autocommit" in str(error), error
+        assert in_transaction.execute(reflected.select()).all() == [(1, "it's ä", False, since)]
+    Base.metadata.drop_all(autocommit)
+
+
 def pandas():
     import pandas
     frame = pandas.read_sql("SELECT id, sequence FROM nodes", engine())
@@ -168,6 +201,7 @@ CLIENTS = [
     ("mysql-connector-python, C", "mysql-connector-python", lambda: mysql_connector(False)),
     ("aiomysql", "aiomysql", aiomysql),
     ("SQLAlchemy", "sqlalchemy", sqlalchemy),
+    ("SQLAlchemy's writes", "sqlalchemy", sqlalchemy_writes),
     ("pandas", "pandas", pandas),
 ]
 

@@ -6,6 +6,7 @@ import math
 import os
 import re
 import ssl
+import time
 import uuid
 import warnings
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
@@ -50,7 +51,11 @@ _RETRY_FOR_S = _Default(30)
 
 @dataclass(frozen=True)
 class Result(AttributeHint):
-    """A complete query result. Iterating over it yields the rows."""
+    """A complete query result. Iterating over it yields the rows.
+
+    After a write of an operator table, `affected_rows` counts the rows that changed, as MySQL does. `matched_rows` also
+    counts those that were set to the values that they had.
+    """
 
     _hint = "its rows attribute is a list of dicts; for a data frame, use pandas.DataFrame(result.rows)"
 
@@ -60,6 +65,8 @@ class Result(AttributeHint):
     replica: int
     warnings: list[str]
     diagnostics: list[Diagnostic] = field(default_factory=list, repr=False, compare=False)
+    affected_rows: int | None = None
+    matched_rows: int | None = None
 
     def __iter__(self) -> Iterator[Row]:
         return iter(self.rows)
@@ -149,7 +156,10 @@ class Client(AttributeHint):
         writes = not _READ.match(sql)
         post = post_and_wait if writes and has_wait(sql) else _post_query
         attempts = self._attempts(writes=writes)
+        began = time.monotonic()
         while True:
+            if attempts.may_have_written:
+                headers["Unum-Retry-Age-Ms"] = str(math.ceil(1000 * (time.monotonic() - began)))
             try:
                 result = post(self._transport, attempts.replica, body, headers, self._timeout)
             except Error as error:
@@ -160,7 +170,14 @@ class Client(AttributeHint):
                 rows = decode_rows(columns, result["rows"])
                 _warn(result["warnings"], may_raise=not writes)
                 return Result(
-                    columns, rows, result["revision"], result["replica"], result["warnings"], decode_warnings(result)
+                    columns,
+                    rows,
+                    result["revision"],
+                    result["replica"],
+                    result["warnings"],
+                    decode_warnings(result),
+                    result.get("affected_rows"),
+                    result.get("matched_rows"),
                 )
 
     def push(

@@ -25,7 +25,6 @@ CONNECT_TIMEOUT_S = 3.0
 GRACE_S = 1.0
 PROBLEM_BYTES_MAX = 1 << 20
 REASON_BYTES_MAX = 500
-UNSUPPORTED_STATEMENT = 1290
 CLUSTER_HEADER = "Unum-Cluster"
 PACE_HEADER = "Unum-Pace-Percent"
 # Follows the low byte of the packet length: its high bytes, sequence number 0 and protocol version 10.
@@ -39,6 +38,12 @@ UTF_16_DASHES = b"-\0-\0-\0-\0-"
 _CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
 
 _ERRORS = {400: errors.ProgrammingError, 413: errors.DataError, 500: errors.InternalError}
+# The MySQL error numbers that have a more specific class than their HTTP status.
+_ERRORS_BY_CODE: dict[int, type[errors.Error]] = {
+    1290: errors.NotSupportedError,
+    **dict.fromkeys((1048, 1062, 1364), errors.IntegrityError),
+    **dict.fromkeys((1264, 1366, 1406), errors.DataError),
+}
 
 # The arguments of `Client` that apply the server's remedy, by MySQL error number.
 _ARGUMENTS = {
@@ -59,8 +64,8 @@ class NoResponseError(errors.OperationalError):
 
 
 def error_of(problem: Mapping[str, Any]) -> errors.Error:
-    kind = _ERRORS.get(problem["status"], errors.OperationalError)
-    error = (errors.NotSupportedError if problem.get("code") == UNSUPPORTED_STATEMENT else kind)(problem["detail"])
+    kind = _ERRORS_BY_CODE.get(problem.get("code", 0)) or _ERRORS.get(problem["status"], errors.OperationalError)
+    error = kind(problem["detail"])
     error.status, error.code, error.sqlstate = problem["status"], problem.get("code"), problem.get("sqlstate")
     if "diagnostic" in problem:
         error.diagnostic = decode_diagnostic(problem["diagnostic"])

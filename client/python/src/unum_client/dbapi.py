@@ -91,7 +91,7 @@ class Connection(_Closable, AttributeHint):
 
     @property
     def autocommit(self) -> bool:
-        """While it is false, UPDATE is refused, because `rollback` could not undo it. Other statements commit."""
+        """While it is false, rows cannot be written, because `rollback` could not undo it. Other statements commit."""
         return self._autocommit
 
     @autocommit.setter
@@ -132,12 +132,14 @@ class Cursor(_Closable, AttributeHint):
         if result.columns:
             self.description = [(name, base_type(of), None, None, None, None, None) for name, of in result.columns]
             self.rowcount = len(result.rows)
+        elif result.matched_rows is not None:
+            self.rowcount = result.matched_rows
         self._rows = (tuple(row.values()) for row in result)
         return self
 
     def executemany(self, operation: str, seq_of_parameters: Iterable[Sequence[object]]) -> None:
-        for parameters in seq_of_parameters:
-            self.execute(operation, parameters)
+        counts = [self.execute(operation, parameters).rowcount for parameters in seq_of_parameters]
+        self.rowcount = sum(counts) if counts and min(counts) >= 0 else -1
 
     def fetchone(self) -> tuple[Any, ...] | None:
         return next(iter(self), None)

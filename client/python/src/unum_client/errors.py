@@ -27,7 +27,7 @@ class DatabaseError(Error):
 
 
 class DataError(DatabaseError):
-    """A value cannot be sent, or a request is too large."""
+    """A value cannot be sent or does not fit its column, or a request is too large."""
 
 
 class OperationalError(DatabaseError):
@@ -43,7 +43,7 @@ class OtherClusterError(OperationalError):
 
 
 class IntegrityError(DatabaseError):
-    """Required by PEP 249, and never raised."""
+    """A write would repeat a primary key, or leave a NOT NULL column without a value."""
 
 
 class InternalError(DatabaseError):
@@ -55,4 +55,4 @@ class ProgrammingError(DatabaseError):
 
 
 class NotSupportedError(DatabaseError):
-    """Unum does not run this kind of statement, such as INSERT."""
+    """Unum does not run this kind of statement, such as an INSERT into a pushed table."""

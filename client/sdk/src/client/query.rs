@@ -2,6 +2,7 @@
 
 use std::sync::PoisonError;
 
+use tokio::time::Instant;
 use unum_proto::model::{DiagnosticCode, Query, SqlSession, Value};
 
 use super::Client;
@@ -97,8 +98,13 @@ impl Client {
         session: SqlSession,
     ) -> Result<transport::RawResult, Error> {
         let query = &self.statement(sql, parameters, session)?;
-        let attempt = |endpoint: Endpoint, time: Time| async move { transport::execute(&endpoint, query, time).await };
         let repeat = if only_reads(sql) { Repeat::Read } else { Repeat::Idempotent };
+        let mut first_began = None;
+        let attempt = |endpoint: Endpoint, time: Time| {
+            let retry = first_began.map(|began: Instant| Query { retry_age: began.elapsed(), ..query.clone() });
+            first_began.get_or_insert_with(Instant::now);
+            async move { transport::execute(&endpoint, retry.as_ref().unwrap_or(query), time).await }
+        };
         let result = retry::over_endpoints(&self.endpoints, self.timeout, repeat, attempt).await?;
         self.session.observe(result.header.revision);
         Ok(result)

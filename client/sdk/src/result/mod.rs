@@ -9,7 +9,9 @@ use std::time::Duration;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{self as types, DataType as ArrowType, SchemaRef, TimeUnit};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
-use unum_proto::model::{Cells, DataType, Diagnostic, ReplicaId, ResultFooter, ResultHeader, Value, ValueRef};
+use unum_proto::model::{
+    Cells, DataType, Diagnostic, ReplicaId, ResultFooter, ResultHeader, Value, ValueRef, WrittenRows,
+};
 
 use crate::Error;
 use crate::mapping::text;
@@ -37,6 +39,7 @@ pub struct QueryResult {
     pub warnings: Vec<String>,
     /// The same warnings in the same order, with their codes.
     pub diagnostics: Vec<Diagnostic>,
+    written: Option<WrittenRows>,
 }
 
 impl From<RawResult> for QueryResult {
@@ -52,6 +55,7 @@ impl From<RawResult> for QueryResult {
             elapsed: raw.footer.elapsed,
             warnings: raw.footer.warnings.iter().map(Diagnostic::to_string).collect(),
             diagnostics: raw.footer.warnings,
+            written: raw.footer.written,
         }
     }
 }
@@ -69,6 +73,17 @@ impl QueryResult {
             Rows::Batches(batches) => batches.iter().map(RecordBatch::num_rows).sum(),
             Rows::Cells(cells, _) => cells.rows(),
         }
+    }
+
+    /// Returns the number of rows that a write of an operator table inserted, changed or deleted, or `None` for any other
+    /// statement. As in MySQL, a row that `REPLACE` or `ON DUPLICATE KEY UPDATE` changes counts twice.
+    pub fn affected_rows(&self) -> Option<u64> {
+        self.written.map(|written| written.affected)
+    }
+
+    /// Like [`Self::affected_rows`], but also counts the rows that were set to the values that they had.
+    pub fn matched_rows(&self) -> Option<u64> {
+        self.written.map(|written| written.matched)
     }
 
     /// Returns the rows as Arrow record batches. A point lookup's result is converted on the first call.

@@ -151,7 +151,7 @@ mod tests {
 
     fn batch(revision: u64, rows: u64, update: Update) -> RawBatch {
         let header = ResultHeader { revision, replica: 1.into(), nodes_up: 0, nodes_total: 0 };
-        let footer = ResultFooter { rows, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
+        let footer = ResultFooter { rows, ..ResultFooter::default() };
         RawBatch { header, footer, update, resume_token: String::new() }
     }
 

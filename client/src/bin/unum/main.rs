@@ -18,6 +18,7 @@ mod generate;
 mod history;
 mod identity;
 mod init;
+mod load;
 mod mcp;
 mod output;
 mod owner;
@@ -118,6 +119,7 @@ enum Command {
     /// --id, it publishes only that node, and with --config only the nodes of that file.
     Agent(agent::AgentArgs),
     Push(push::PushArgs),
+    Load(load::LoadArgs),
     /// Give an AI assistant read-only access over the Model Context Protocol (MCP).
     ///
     /// The assistant starts this command and uses its standard input and output; see docs/MCP.md.
@@ -225,6 +227,7 @@ async fn start(program: Program) -> ExitCode {
         Command::Report(args) => report::run(args).await,
         Command::Agent(args) => agent::run(args, &program).await.map(done),
         Command::Push(args) => push::run(args, &program).await.map(done),
+        Command::Load(args) => load::run(args, &program).await.map(done),
         Command::Mcp(connection) => mcp::run(connection).await.map(done),
         Command::Bench(args) => bench::run(args, &program).await.map(done),
         Command::Setup(args) => setup::run(&args).map(done),

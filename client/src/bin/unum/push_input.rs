@@ -199,7 +199,7 @@ async fn cluster_limits(client: &Client) -> Result<Limits, Error> {
     Ok(limits)
 }
 
-async fn stdin() -> std::io::Result<Vec<u8>> {
+pub(crate) async fn stdin() -> std::io::Result<Vec<u8>> {
     if std::io::stdin().is_terminal() {
         tracing::warn!("waiting for rows from the terminal; end them with Ctrl-D, or pass --file PATH");
     }

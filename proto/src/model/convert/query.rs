@@ -7,6 +7,7 @@ use crate::model::invalid::at_most;
 use crate::model::limits::{CHANGE_KEY_CHARS_MAX, DESCRIPTION_CHARS_MAX, PARAMETERS_MAX};
 use crate::model::{
     Consistency, Diagnostic, DiagnosticCode, DiagnosticLevel, Invalid, Query, ResultFooter, ResultHeader, SqlSession,
+    WrittenRows,
 };
 use crate::wire;
 
@@ -30,6 +31,7 @@ impl TryFrom<wire::QueryRequest> for Query {
         at_most("the user name", wire.user.chars().count(), DESCRIPTION_CHARS_MAX, "characters")?;
         at_most("the change key", wire.change_key.chars().count(), CHANGE_KEY_CHARS_MAX, "characters")?;
         at_most("the statement", wire.parameters.len(), PARAMETERS_MAX, "parameters")?;
+        let query = Self { retry_age: Duration::from_millis(wire.retry_age_ms.into()), ..query };
         let wire::QueryRequest { user, change_key, min_revision, parameters, memory_bytes_max, .. } = wire;
         let parameters = parameters.into_iter().map(Into::into).collect();
         let memory_bytes_max = NonZeroU64::new(memory_bytes_max);
@@ -78,6 +80,7 @@ impl From<&Query> for wire::QueryRequest {
             user: query.user.clone(),
             change_key: query.change_key.clone(),
             memory_bytes_max: query.memory_bytes_max.map_or(0, NonZeroU64::get),
+            retry_age_ms: ms(query.retry_age),
             parameters: query.parameters.iter().map(Into::into).collect(),
         }
     }
@@ -117,6 +120,7 @@ impl TryFrom<wire::QueryFooter> for ResultFooter {
             elapsed: Duration::from_micros(wire.elapsed_us),
             warnings: wire.diagnostics.into_iter().map(Into::into).collect(),
             session: wire.session.map(SqlSession::try_from).transpose()?,
+            written: wire.written.map(|wire::WrittenRows { affected, matched }| WrittenRows { affected, matched }),
         })
     }
 }
@@ -128,6 +132,7 @@ impl From<ResultFooter> for wire::QueryFooter {
             elapsed_us: footer.elapsed.as_micros().try_into().unwrap_or(u64::MAX),
             warnings: footer.warnings.iter().map(Diagnostic::to_string).collect(),
             session: footer.session.map(Into::into),
+            written: footer.written.map(|WrittenRows { affected, matched }| wire::WrittenRows { affected, matched }),
             diagnostics: footer.warnings.into_iter().map(Into::into).collect(),
         }
     }

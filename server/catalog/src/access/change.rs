@@ -107,6 +107,12 @@ impl AccountChange {
         }
     }
 
+    /// Whether it grants or revokes `WRITE`, which earlier releases cannot decode.
+    pub(crate) fn names_write(&self) -> bool {
+        let mut privileges = self.granted().into_iter().flat_map(|granted| &granted.privileges);
+        privileges.any(|privilege| matches!(privilege, Privilege::Write(_)))
+    }
+
     /// Whether the statement contained a password.
     pub fn has_password(&self) -> bool {
         matches!(self, Self::Create { password: Some(_), .. } | Self::SetPassword { .. })
@@ -117,8 +123,11 @@ impl Privilege {
     /// Whether revoking this privilege also revokes `other`.
     fn takes(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Select(Tables::All), Self::Select(_)) => true,
-            (Self::Select(Tables::Named(mine)), Self::Select(Tables::Column(theirs, _))) => mine == theirs,
+            // `WRITE` includes reading, so it cannot outlast that.
+            (Self::Select(Tables::All), Self::Select(_) | Self::Write(_)) => true,
+            (Self::Select(Tables::Named(mine)), Self::Select(Tables::Column(theirs, _)) | Self::Write(theirs)) => {
+                mine == theirs
+            }
             (Self::Config(mine), Self::Config(theirs)) | (Self::Push(mine), Self::Push(theirs)) => {
                 mine.includes(theirs)
             }

@@ -23,5 +23,5 @@ pub(crate) mod rights;
 pub use account::{Account, BUILT_IN, BuiltIn, Kind};
 pub use change::{AccountChange, Granted};
 pub use enrollment::{EnrolmentGrant, TokenHash};
-pub use privilege::{KINDS, Privilege, Scope, Tables};
+pub use privilege::{KINDS, Privilege, Scope, Tables, WRITE};
 pub use rights::{AUDIT_TABLE, ActiveRoles, Denied, Rights, TableVisibility};

@@ -28,6 +28,8 @@ pub enum Privilege {
     UserAdmin,
     /// Read the audit log.
     Audit,
+    /// Read and change the rows of an operator table.
+    Write(TableName),
 }
 
 /// The scope of a `SELECT` privilege.
@@ -52,7 +54,10 @@ pub enum Scope {
     Node(NodeKey),
 }
 
-/// Each privilege's SQL name, object kind and description.
+/// The entry of `WRITE`. It is not in [`KINDS`], whose names no account may have.
+pub const WRITE: (&str, &str, &str) = ("WRITE", "an operator table", "Read, insert, update and delete its rows");
+
+/// Each other privilege's SQL name, object kind and description.
 pub const KINDS: [(&str, &str, &str); 10] = [
     (
         "SELECT",
@@ -64,14 +69,18 @@ pub const KINDS: [(&str, &str, &str); 10] = [
     ("PROCESS", "", "View other users' statements"),
     ("CONNECTION_ADMIN", "", "Kill other users' statements, and sessions of monitored databases"),
     ("REPLICATION_ADMIN", "", "Change cluster membership, transfer leadership and finalize upgrades"),
-    ("NODE_ADMIN", "", "Drop nodes, tables and columns; manage views, rules, findings and the history"),
+    (
+        "NODE_ADMIN",
+        "",
+        "Drop nodes, tables and columns; manage operator tables, views, rules, findings and the history",
+    ),
     ("BACKUP", "", "Back up the entire catalog and export the history, including data that no other privilege exposes"),
     ("USER_ADMIN", "", "Create and drop users and roles, and grant privileges that the grantor holds"),
     ("AUDIT", "", "Read cluster_audit_log"),
 ];
 
 impl Privilege {
-    /// Every privilege, with its widest scope.
+    /// Every privilege, with its widest scope. Together they include `WRITE`.
     pub fn all() -> [Self; 10] {
         [
             Self::Select(Tables::All),
@@ -100,6 +109,7 @@ impl Privilege {
             Self::Backup => 7,
             Self::UserAdmin => 8,
             Self::Audit => 9,
+            Self::Write(_) => return WRITE.0,
         };
         KINDS[position].0
     }
@@ -109,6 +119,7 @@ impl Privilege {
         match self {
             Self::Select(tables) => tables.to_string(),
             Self::Config(scope) | Self::Push(scope) => scope.to_string(),
+            Self::Write(table) => table.to_string(),
             _ => String::new(),
         }
     }
@@ -119,7 +130,7 @@ impl fmt::Display for Privilege {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Select(Tables::Column(table, column)) => write!(f, "SELECT ({column}) ON {}", GrantTableName(table)),
-            Self::Select(_) | Self::Config(_) => write!(f, "{} ON {}", self.name(), self.object()),
+            Self::Select(_) | Self::Config(_) | Self::Write(_) => write!(f, "{} ON {}", self.name(), self.object()),
             Self::Push(_) => write!(f, "{} AS {}", self.name(), self.object()),
             _ => f.write_str(self.name()),
         }

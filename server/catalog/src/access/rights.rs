@@ -92,6 +92,10 @@ impl Rights {
                 self.of_scopes(|own| matches!(own, Privilege::Config(own) if own.includes(scope)))
             }
             Privilege::Push(scope) => self.of_scopes(|own| matches!(own, Privilege::Push(own) if own.includes(scope))),
+            // Whoever may drop a table may write it, but a write's conditions also read it.
+            Privilege::Write(table) if granted.privileges.contains(&Privilege::NodeAdmin) => {
+                self.seen(table.as_str()) == TableVisibility::All
+            }
             other => granted.privileges.contains(other),
         }
     }
@@ -135,7 +139,7 @@ impl Rights {
         if table == AUDIT_TABLE {
             return all_if(privileges.contains(&Privilege::Audit));
         }
-        let is_named = |own: &Privilege| matches!(own, Privilege::Select(Tables::Named(own)) if own.as_str() == table);
+        let is_named = |own: &Privilege| matches!(own, Privilege::Select(Tables::Named(own)) | Privilege::Write(own) if own.as_str() == table);
         if privileges.iter().any(is_named) {
             return TableVisibility::All;
         }

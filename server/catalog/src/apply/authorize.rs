@@ -3,7 +3,7 @@
 //! Every replica checks at apply time, because a grant may be revoked between an earlier check and the commit. The
 //! proposer runs the same check on a draft state, so the rules are defined in one place.
 
-use unum_proto::model::{ChangeId, NodeKey, NodeName, UserName};
+use unum_proto::model::{ChangeId, NodeKey, NodeName, TableName, UserName};
 use unum_proto::stored::change::Kind;
 
 use crate::access::account::BUILT_IN;
@@ -12,7 +12,7 @@ use crate::access::privilege::{Privilege, Scope};
 use crate::access::rights::{ActiveRoles, Denied, Rights};
 use crate::change::CatalogChange;
 use crate::settings::{Assignment, ConfigIntent, Setting, rollout};
-use crate::tables::{kills, table_options, views};
+use crate::tables::{kills, operator, table_options, views};
 use crate::{Command, State, history, rules};
 
 impl State {
@@ -50,6 +50,11 @@ impl State {
             }
             Command::StoredChange { change: Kind::SetTableKeys(_) | Kind::ReserveTable(_), .. } => {
                 table_options::permit(&rights)
+            }
+            Command::StoredChange { change: Kind::DefineTable(_), .. } => operator::permit_definition(&rights),
+            Command::StoredChange { change: Kind::WriteRows(write), .. } => {
+                let table = TableName::of_record(&write.table).map_err(|invalid| Denied(invalid.to_string()))?;
+                operator::permit_write(&rights, &table)
             }
             Command::StoredChange { change: Kind::Kill(_), .. } => kills::permit(&rights),
             Command::StoredChange { change: Kind::History(_), .. } => history::permit(&rights),

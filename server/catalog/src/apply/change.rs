@@ -3,9 +3,20 @@
 use unum_proto::model::Who;
 use unum_proto::stored::change::Kind;
 
+use crate::State;
 use crate::change::{CatalogChange, Changed};
 use crate::tables::alter_table::ResendScope;
 use crate::transition::Transition;
+
+impl State {
+    /// Whether a change with this key was applied.
+    pub(super) fn has_change(&self, change_key: &str, change: &Kind) -> bool {
+        match change {
+            Kind::WriteRows(_) => self.receipts.get(change_key).is_some(),
+            _ => self.change_keys.revision_of(change_key).is_some(),
+        }
+    }
+}
 
 impl Transition<'_> {
     /// Applies a change unless its key was already applied. On error, the state is unchanged.
@@ -44,7 +55,7 @@ impl Transition<'_> {
 
     /// Like [`Transition::change`], for the changes of feature level 2 and later.
     pub(crate) fn stored_change(&mut self, change_key: String, change: Kind) -> Result<Changed, String> {
-        if self.state.change_keys.revision_of(&change_key).is_some() {
+        if self.state.has_change(&change_key, &change) {
             return Ok(Changed::Before);
         }
         match change {
@@ -61,6 +72,8 @@ impl Transition<'_> {
             Kind::SetTableKeys(set) => self.set_table_keys(set)?,
             Kind::ReserveTable(reserve) => self.reserve_table(&reserve)?,
             Kind::EndSession(_) => {}
+            Kind::DefineTable(define) => self.define_table(define)?,
+            Kind::WriteRows(write) => return self.write_rows(&change_key, &write).map(|()| Changed::Made),
             // These are idempotent, so their change keys would only evict useful ones.
             Kind::RemoveAbandoned(node) => return self.remove_abandoned(&node).map(|()| Changed::Made),
             Kind::SetPace(percent) => return self.set_pace(percent).map(|()| Changed::Made),

@@ -148,9 +148,8 @@ impl State {
     /// Whether the command's change key shows that it was already applied.
     fn was_applied(&self, command: &Command) -> bool {
         match command {
-            Command::Change { change_key, .. } | Command::StoredChange { change_key, .. } => {
-                self.change_keys.revision_of(change_key).is_some()
-            }
+            Command::Change { change_key, .. } => self.change_keys.revision_of(change_key).is_some(),
+            Command::StoredChange { change_key, change, .. } => self.has_change(change_key, change),
             Command::ProposeConfig { proposal, .. } => self.config.by_change_key.contains_key(&proposal.change_key),
             Command::By { command, .. } => self.was_applied(command),
             _ => false,

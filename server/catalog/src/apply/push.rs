@@ -9,6 +9,7 @@ use unum_proto::stored::{Refusal, RefusalCode};
 use crate::nodes::records::NODES_MAX;
 use crate::nodes::refusal::{as_text, is_mark, refusal};
 use crate::settings::Exit;
+use crate::tables::operator;
 use crate::tables::table::{TABLES_MAX, TABLES_PER_NODE_MAX};
 use crate::transition::Transition;
 use crate::{Deltas, KnownSchema, Node, NodeStatus, StampedPush, State};
@@ -138,6 +139,9 @@ impl State {
     fn early_outcome(&self, stamped: &StampedPush, known: Option<&Node>) -> Option<PushOutcome> {
         let push = &stamped.push;
         let key = &push.node.key;
+        if key == operator::owner() && self.apply_rules().has_operator_tables() {
+            return Some(PushOutcome::Refused { message: format!("the name {key} is reserved; choose another id") });
+        }
         if let Some(message) = self.other_publisher(push) {
             return Some(PushOutcome::Refused { message });
         }
@@ -234,6 +238,9 @@ impl State {
         let name = &pushed.schema.name;
         if self.conflicts_with_collector(node, &pushed.schema) {
             return Err(refusal(name, RefusalCode::CollectorConflict, &[]));
+        }
+        if self.operator_table(name).is_some() {
+            return Err(refusal(name, RefusalCode::OperatorTable, &[]));
         }
         if self.is_reserved_against(node, name) {
             return Err(refusal(name, RefusalCode::TableReserved, &[]));

@@ -8,6 +8,7 @@ use unum_proto::stored::rule_step::Kind as RuleStep;
 use unum_proto::stored::{ReportDetails, RuleResults, UnsampledResults};
 
 use super::Command;
+use crate::change::CatalogChange;
 
 impl Command {
     /// Checks that a cluster at feature level `current` can apply this command.
@@ -30,6 +31,7 @@ impl Command {
             Self::StepKill { .. } | Self::DeltaPushes { .. } => FeatureLevel::V2,
             Self::IdentifyPublisher { .. } | Self::RemoveOwnNode { .. } => FeatureLevel::V4,
             Self::StepPresence { .. } => FeatureLevel::V6,
+            Self::Change { change: CatalogChange::Account(change), .. } if change.names_write() => FeatureLevel::V6,
             // Levels are raised one at a time.
             Self::SetLevel { level, .. } => FeatureLevel::new(level.get() - 1),
             // Do not extend this list.
@@ -64,7 +66,10 @@ pub(super) fn of_change(change: &ChangeKind) -> FeatureLevel {
         | ChangeKind::SetTableKeys(_)
         | ChangeKind::ReserveTable(_)
         | ChangeKind::SetPace(_) => FeatureLevel::V5,
-        ChangeKind::DeclareTypes(_) | ChangeKind::EndSession(_) => FeatureLevel::V6,
+        ChangeKind::DeclareTypes(_)
+        | ChangeKind::EndSession(_)
+        | ChangeKind::DefineTable(_)
+        | ChangeKind::WriteRows(_) => FeatureLevel::V6,
     }
 }
 

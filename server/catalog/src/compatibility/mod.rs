@@ -13,6 +13,7 @@ mod fleet;
 mod history;
 mod holds;
 mod in_memory;
+mod operator_tables;
 mod pace;
 mod presence;
 mod pushes;
@@ -105,6 +106,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         table_options::WORKLOADS,
         pace::WORKLOADS,
         presence::WORKLOADS,
+        operator_tables::WORKLOADS,
     ]
     .concat()
 }
@@ -197,7 +199,8 @@ fn enums_in_postcard_commands_have_no_new_variants() {
         ("AccountChange", variants::<access::AccountChange>()),
         ("AccountKind", variants::<access::Kind>()),
         ("ActiveRoles", variants::<access::ActiveRoles>()),
-        ("Privilege", variants::<access::Privilege>()),
+        // A command with `Write` needs feature level 6.
+        ("Privilege", variants::<access::Privilege>() - 1),
         ("Scope", variants::<access::Scope>()),
         ("Tables", variants::<access::Tables>()),
         ("Verifier", variants::<access::password::Verifier>()),

@@ -37,8 +37,9 @@ pub(crate) fn template(code: RefusalCode) -> &'static str {
         }
         RefusalCode::TableTooLarge => "table {table} of node {node} is too large; the limit is {a} rows and {b} bytes",
         RefusalCode::UploadAbandoned => "{a} parts of it came and the rest did not: push it again",
-        RefusalCode::Unspecified | RefusalCode::CollectorConflict | RefusalCode::TableReserved => {
-            wording::template(code)
-        }
+        RefusalCode::Unspecified
+        | RefusalCode::CollectorConflict
+        | RefusalCode::TableReserved
+        | RefusalCode::OperatorTable => wording::template(code),
     }
 }

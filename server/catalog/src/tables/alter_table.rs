@@ -83,6 +83,7 @@ impl Transition<'_> {
         if name.as_str() == CONFIG_TABLE {
             return Err(format!("cluster_{name} cannot be altered because SET CONFIG depends on it"));
         }
+        self.state.check_pushed(name)?;
         let unknown = || format!("unknown table cluster_{name}; see SHOW TABLES");
         self.state.tables.get(name).cloned().ok_or_else(unknown)
     }

@@ -14,6 +14,7 @@ impl Transition<'_> {
                  remove the node"
             ));
         }
+        self.state.check_pushed(name)?;
         if self.state.collector(name.as_str()).is_some() {
             return Err(format!("cluster_{name} belongs to a collector; use DROP COLLECTOR {name}"));
         }

@@ -7,6 +7,7 @@
 //! - [`columnar`] and [`pushed_rows`]: reading rows, as Arrow arrays or one by one.
 //! - `alter_table`, `drop_table` and `sweep`: changing and deleting tables.
 //! - [`table_options`] and [`producers`]: keys, counters, and the processes that count.
+//! - [`operator`]: tables that SQL statements write, stored like pushed ones.
 //! - [`views`], [`collectors`] and [`kills`]: stored queries, and requests to end a session that a table shows.
 
 pub(crate) mod alter_table;
@@ -17,6 +18,7 @@ mod drop_table;
 pub mod kills;
 mod marks;
 pub(crate) mod omitted_columns;
+pub mod operator;
 pub mod producers;
 pub mod pushed_rows;
 pub(crate) mod records;

@@ -95,9 +95,11 @@ impl TableRecords {
         self.uploads.insert((node, name), Arc::new(upload)).map_or(Ok(()), |_| Err(DUPLICATE.to_owned()))
     }
 
-    /// Checks that the node of every table snapshot is known. Audit entries outlive their node.
+    /// Checks that the node of every table snapshot is known. Audit entries outlive their node, and operator tables have
+    /// none.
     pub(crate) fn check_owners(&self, is_known: impl Fn(&NodeKey) -> bool) -> Result<(), String> {
-        for (name, table) in self.by_name.iter().filter(|(name, _)| name.as_str() != AUDIT_TABLE) {
+        let pushed = self.by_name.iter().filter(|(_, table)| !table.is_operator_table());
+        for (name, table) in pushed.filter(|(name, _)| name.as_str() != AUDIT_TABLE) {
             if let Some(node) = table.snapshots.keys().find(|node| !is_known(node)) {
                 return Err(format!("rows of table {name} on node {node}, which is not known"));
             }

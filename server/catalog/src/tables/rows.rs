@@ -94,7 +94,7 @@ impl Transition<'_> {
         }
     }
 
-    fn put_rows(
+    pub(super) fn put_rows(
         &mut self,
         node: &NodeKey,
         name: &TableName,

@@ -106,7 +106,8 @@ impl State {
 
     /// The tables that a node has rows in.
     pub(crate) fn tables_of(&self, node: &NodeKey) -> Vec<TableName> {
-        let own = self.tables.iter().filter(|(_, table)| table.snapshots.contains_key(node));
+        let own =
+            self.tables.iter().filter(|(_, table)| table.snapshots.contains_key(node) && !table.is_operator_table());
         own.map(|(name, _)| name.clone()).collect()
     }
 }

@@ -114,6 +114,7 @@ fn alterable(name: &str) -> Result<TableName, String> {
 impl Transition<'_> {
     pub(crate) fn set_table_keys(&mut self, SetTableKeys { table, keys }: SetTableKeys) -> Result<(), String> {
         let name = alterable(&table)?;
+        self.state.check_pushed(&name)?;
         if keys.is_some() || self.state.table_options(&name).is_none() {
             self.state.check_keys(&name, &keys.clone().unwrap_or_default())?;
         }
@@ -124,6 +125,7 @@ impl Transition<'_> {
     /// Reserves a table, and deletes what other node types have put into it.
     pub(crate) fn reserve_table(&mut self, reserve: &ReserveTable) -> Result<(), String> {
         let name = alterable(&reserve.table)?;
+        self.state.check_pushed(&name)?;
         let node_types = reserve.node_types.iter().map(|node_type| node_type.parse::<NodeName>());
         let node_types = node_types.collect::<Result<BTreeSet<_>, _>>().map_err(|invalid| invalid.to_string())?;
         if node_types.len() > NODE_TYPES_MAX {

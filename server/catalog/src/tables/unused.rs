@@ -39,6 +39,9 @@ impl Table {
     /// With a column, whether it is entirely NULL in a table that some node publishes. Without one, whether no node
     /// publishes the table.
     pub fn is_unused(&self, column: Option<&ColumnName>) -> bool {
+        if self.is_operator_table() {
+            return false;
+        }
         let Some(column) = column else { return self.snapshots.is_empty() };
         let Some(position) = self.schema.position(column.as_str()) else { return false };
         !self.snapshots.is_empty() && self.row_refs().all(|row| row.value(position) == ValueRef::Null)

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use arrow::datatypes::i256;
 use chrono::{DateTime, Datelike, Duration, LocalResult, NaiveDateTime, Offset, TimeZone, Timelike};
 use chrono_tz::{TZ_VARIANTS, Tz};
+use unum_proto::model::SqlSession;
 
 use crate::functions::calendar::YEAR_MAX;
 use crate::functions::definition::{Argument, Call, Definition, Outcome, Stop, some};
@@ -12,6 +13,7 @@ use crate::functions::interval::{SECOND, micros_of};
 use crate::functions::returns::{second_digits, unit_digits};
 use crate::types::Type;
 use crate::value::{Decimal, Value, datetime_text, parse_instant};
+use crate::variables;
 
 pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("unix_timestamp_in", "unix_timestamp(time)", (2, 2), unix_timestamp_type, unix_timestamp),
@@ -78,6 +80,11 @@ impl Zone {
         }
         let known = || TZ_VARIANTS.iter().copied().find(|zone| zone.name().eq_ignore_ascii_case(name));
         Tz::from_str(name).ok().or_else(known).map(Self::Named)
+    }
+
+    /// A session's zone.
+    pub fn of_session(session: &SqlSession) -> Self {
+        Self::parse(variables::time_zone(session)).unwrap_or(Self::Fixed(0))
     }
 
     /// Converts UTC to local time.

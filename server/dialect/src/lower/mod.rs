@@ -63,6 +63,8 @@ pub struct Lowering {
     has_rounded_quotients: bool,
     /// Whether a condition above the current node compares a quotient of its input.
     are_quotients_compared: bool,
+    /// Whether the result keeps the hidden digits of quotients.
+    shows_hidden_digits: bool,
 }
 
 impl Lowering {
@@ -81,12 +83,22 @@ impl Lowering {
             outer: Vec::new(),
             has_rounded_quotients: false,
             are_quotients_compared: false,
+            shows_hidden_digits: false,
         }
     }
 
     /// Supplies the literals of a parameterized statement. Those that do not fit their column's type are inlined again.
     pub fn with_literals(self, literals: HashMap<String, ScalarValue>) -> Self {
         Self { literals, ..self }
+    }
+
+    pub fn with_hidden_digits(self, shows_hidden_digits: bool) -> Self {
+        Self { shows_hidden_digits, ..self }
+    }
+
+    /// Converts the result to the types that clients see.
+    pub fn shown(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        shown(plan, if self.shows_hidden_digits { Type::with_all_digits } else { Type::plain })
     }
 
     pub fn time_zone(&self) -> Zone {
@@ -360,9 +372,8 @@ fn typed_recursion(recursive: RecursiveQuery) -> Result<LogicalPlan> {
     Ok(LogicalPlan::RecursiveQuery(RecursiveQuery { static_term, recursive_term, ..recursive }))
 }
 
-/// Converts the result to the types that clients see: conditions become integers, JSON, TIME and arrays become text,
-/// and hidden digits are dropped. BOOLEAN table columns keep their type.
-pub fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
+/// Conditions become integers, and JSON, TIME and arrays become text. BOOLEAN table columns keep their type.
+fn shown(plan: LogicalPlan, of_quotient: fn(Type) -> Type) -> Result<LogicalPlan> {
     let schema = Arc::clone(plan.schema());
     let is_list = |field: &Field| matches!(field.data_type(), DataType::List(_));
     let wanted = |field: &Field| match Type::from(field.data_type()) {
@@ -371,7 +382,7 @@ pub fn shown(plan: LogicalPlan) -> Result<LogicalPlan> {
         Type::Null => Some(Type::Text),
         Type::Text if is_list(field) => Some(Type::Text),
         time if instants::zone_of(field.data_type()).is_some() => Some(time),
-        quotient if quotient.plain() != quotient => Some(quotient.plain()),
+        quotient if quotient.plain() != quotient => Some(of_quotient(quotient)),
         _ => None,
     };
     let is_float = |field: &Field| *field.data_type() == DataType::Float32;

@@ -39,6 +39,12 @@ impl Cursor<'_> {
         self.0.index()
     }
 
+    /// The tokens from a `position` up to the cursor, without white space and comments.
+    pub fn tokens_since(&self, position: usize) -> Vec<TokenWithSpan> {
+        let tokens = (position..self.position()).map(|index| self.0.token_at(index));
+        tokens.filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF)).cloned().collect()
+    }
+
     /// The next token.
     pub fn peek(&self) -> &TokenWithSpan {
         self.0.peek_token_ref()

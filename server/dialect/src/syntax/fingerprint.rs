@@ -74,6 +74,11 @@ impl Fingerprint {
         (key.len() <= KEY_BYTES_MAX).then(|| Self { key: key.into(), literals })
     }
 
+    /// The size of the values.
+    pub fn literal_bytes(&self) -> usize {
+        self.literals.iter().map(|literal| literal.text.len()).sum()
+    }
+
     /// The literals that are not parameterized.
     pub fn fixed(&self, open: &[bool]) -> Vec<&str> {
         let fixed = self.literals.iter().zip(open).filter(|(_, open)| !**open);

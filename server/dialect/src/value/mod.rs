@@ -6,6 +6,7 @@
 mod decimal;
 mod number;
 mod numeric_text;
+pub mod stored;
 mod temporal;
 
 use std::borrow::Cow;

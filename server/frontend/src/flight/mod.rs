@@ -143,7 +143,11 @@ impl FlightApi {
         loop {
             if let Part::End(footer) = parts.next().await.map_err(from_query)? {
                 results::without_session(&footer)?;
-                return Ok(footer.rows.try_into().unwrap_or(i64::MAX));
+                return Ok(footer
+                    .written
+                    .map_or(footer.rows, |written| written.matched)
+                    .try_into()
+                    .unwrap_or(i64::MAX));
             }
         }
     }

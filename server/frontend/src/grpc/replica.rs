@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status, Streaming};
 use unum_proto::model::{Address, DeltaPush, Principal, SchemasSeen, Who};
 use unum_proto::wire;
 use unum_raft::transport::error::InboundError;
-use unum_raft::transport::{Kill, Report, ReportAnswer, stores_from_wire, stores_to_wire};
+use unum_raft::transport::{ForwardedWrite, Kill, Report, ReportAnswer, stores_from_wire, stores_to_wire};
 use unum_raft::{Group, ReportError};
 use unum_service::ingest::IngestService;
 use unum_service::query::QueryService;
@@ -23,7 +23,7 @@ pub(super) struct ReplicaApi {
     pub group: Group,
     /// Handles pushes that other replicas forward.
     pub ingest: IngestService,
-    /// For `KILL` requests forwarded by other replicas.
+    /// For `KILL` requests and writes forwarded by other replicas.
     pub query: Arc<QueryService>,
     /// The addresses from which members have sent messages.
     pub members: MemberAddresses,
@@ -78,6 +78,7 @@ service! {
     fn report(wire::ReportRequest) -> wire::ReportReply;
     fn propose(wire::ProposeRequest) -> wire::ProposeReply;
     fn kill(wire::KillRequest) -> wire::KillReply;
+    fn write(wire::WriteRequest) -> wire::WriteReply;
     fn relay(wire::RelayRequest) -> wire::RelayReply;
 }
 
@@ -180,6 +181,17 @@ impl ReplicaApi {
         let only_of = Some(only_of.as_str()).filter(|user| !user.is_empty());
         let killed = self.query.kill_here(Kill { id: query_id.into(), connection, only_of });
         Ok(Response::new(wire::KillReply { killed }))
+    }
+
+    async fn write(&self, request: Request<wire::WriteRequest>) -> Reply<wire::WriteReply> {
+        self.group.inbound().check_cluster(request.get_ref().cluster_id).map_err(from_inbound)?;
+        let caller = principal(&request)?;
+        let mut write = ForwardedWrite::try_from(request.into_inner()).map_err(from_invalid)?;
+        // With authentication, no client is anybody.
+        if write.who == Principal::Anybody {
+            write.who = caller;
+        }
+        Ok(Response::new(self.query.write_forwarded(write).await.map_err(from_propose)?.into()))
     }
 
     async fn relay(&self, request: Request<wire::RelayRequest>) -> Reply<wire::RelayReply> {

@@ -160,6 +160,7 @@ impl From<query::Error> for Problem {
             query::Error::Sql(unum_sql::Error::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
             query::Error::Sql(unum_sql::Error::Unknown(unum_sql::Named::Session, _)) => StatusCode::NOT_FOUND,
             query::Error::Sql(error) if error.is_unavailable() => StatusCode::SERVICE_UNAVAILABLE,
+            query::Error::Sql(unum_sql::Error::Wrong(unum_sql::ErrorKind::DuplicateKey, _)) => StatusCode::CONFLICT,
             query::Error::Sql(_) => StatusCode::BAD_REQUEST,
             query::Error::NoQuery(_) => StatusCode::NOT_FOUND,
             query::Error::Killed(_)
@@ -170,6 +171,7 @@ impl From<query::Error> for Problem {
             | query::Error::ChangeRefused(_) => StatusCode::CONFLICT,
             query::Error::TooMany(_) => StatusCode::TOO_MANY_REQUESTS,
             query::Error::Barrier(_)
+            | query::Error::NoLeader(_)
             | query::Error::OverMemory(_)
             | query::Error::Stopping { .. }
             | query::Error::KillFailed { .. } => StatusCode::SERVICE_UNAVAILABLE,

@@ -44,6 +44,7 @@ const REPLICA: HeaderName = HeaderName::from_static("unum-replica");
 const NODES_UP: HeaderName = HeaderName::from_static("unum-nodes-up");
 const NODES_TOTAL: HeaderName = HeaderName::from_static("unum-nodes-total");
 const ROWS: HeaderName = HeaderName::from_static("unum-rows");
+const AFFECTED_ROWS: HeaderName = HeaderName::from_static("unum-affected-rows");
 const WARNINGS: HeaderName = HeaderName::from_static("unum-warnings");
 
 /// Aborts a response body after a failure mid-stream.
@@ -143,6 +144,7 @@ fn known_first(head: &Head) -> HeaderMap {
 
 fn known_last(footer: &ResultFooter) -> HeaderMap {
     let mut headers = HeaderMap::from_iter([(ROWS, footer.rows.into())]);
+    headers.extend(footer.written.map(|written| (AFFECTED_ROWS, written.affected.into())));
     if footer.warnings.is_empty() {
         return headers;
     }

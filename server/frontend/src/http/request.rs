@@ -34,6 +34,9 @@ const REFUSED_BYTES_MAX: usize = 8 * MESSAGE_BYTES_MAX;
 /// The header that makes a change idempotent.
 const CHANGE_KEY: &str = "idempotency-key";
 
+/// The header with the milliseconds since a retry's first attempt began.
+const RETRY_AGE: &str = "unum-retry-age-ms";
+
 /// The header with which a client says that its caller expects to commit or roll back.
 const AUTOCOMMIT: &str = "unum-autocommit";
 
@@ -126,6 +129,12 @@ impl ParsedRequest {
         if let Some(key) = change_key(&head.headers)? {
             // Hash the header, which may be binary or longer than a change key.
             query.change_key = hex(Sha256::digest(key));
+        }
+        if let Some(age) = head.headers.get(RETRY_AGE) {
+            let age_ms = age.to_str().ok().and_then(|age| age.parse::<u32>().ok());
+            let age_ms =
+                age_ms.ok_or_else(|| Problem::wrong(format!("the header {RETRY_AGE} must be a whole number")))?;
+            query.retry_age = Duration::from_millis(age_ms.into());
         }
         query.user = user;
         let accepted = head.headers.get_all(ACCEPT).iter().filter_map(|accepted| accepted.to_str().ok());

@@ -5,6 +5,7 @@ use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use unum_proto::model::WrittenRows;
 use unum_proto::model::{Diagnostic, ResultFooter};
 use unum_repl::output::{Destination, RowWriter, Syntax, unique_names};
 use unum_service::query::Head;
@@ -212,8 +213,11 @@ impl ResultEncoder {
             return arrow.finish().map_err(of_arrow);
         }
         if self.format == Format::Json {
+            let written = footer.written.map_or_else(String::new, |WrittenRows { affected, matched }| {
+                format!("\"affected_rows\":{affected},\"matched_rows\":{matched},")
+            });
             let end = format!(
-                "\n],\"row_count\":{},\"elapsed_us\":{},{}}}\n",
+                "\n],\"row_count\":{},{written}\"elapsed_us\":{},{}}}\n",
                 footer.rows,
                 footer.elapsed.as_micros(),
                 warning_fields(footer),

@@ -175,6 +175,7 @@ pub(crate) fn number_and_state(error: &query::Error) -> (u16, &'static [u8; 5]) 
         query::Error::TooMany(_) => TOO_MANY,
         query::Error::Stopping { .. } => (1053, CONNECTION),
         query::Error::Barrier(_)
+        | query::Error::NoLeader(_)
         | query::Error::ChangeUnknown(_)
         | query::Error::KillUnknown(_)
         | query::Error::ChangeFailed(_)
@@ -214,6 +215,14 @@ fn of_statement(error: &unum_sql::Error) -> (u16, &'static [u8; 5]) {
         unum_sql::Error::Wrong(ErrorKind::ViewVariable, _) => (1351, GENERAL),
         unum_sql::Error::Wrong(ErrorKind::ViewColumnCount, _) => (1353, GENERAL),
         unum_sql::Error::Wrong(ErrorKind::DuplicateColumn, _) => (1060, b"42S21"),
+        unum_sql::Error::Wrong(ErrorKind::DuplicateKey, _) => (1062, b"23000"),
+        unum_sql::Error::Wrong(ErrorKind::ValueCount, _) => (1136, b"21S01"),
+        unum_sql::Error::Wrong(ErrorKind::NullValue, _) => (1048, b"23000"),
+        unum_sql::Error::Wrong(ErrorKind::NoDefault, _) => (1364, GENERAL),
+        unum_sql::Error::Wrong(ErrorKind::WrongType, _) => (1366, b"22007"),
+        unum_sql::Error::Wrong(ErrorKind::ColumnRange, _) => (1264, b"22003"),
+        unum_sql::Error::Wrong(ErrorKind::TooLong, _) => (1406, b"22001"),
+        unum_sql::Error::Wrong(ErrorKind::TableFull, _) => (1114, GENERAL),
         unum_sql::Error::Syntax(_) => (1064, SYNTAX),
         unum_sql::Error::Empty => (1065, SYNTAX),
         unum_sql::Error::Unknown(Named::Schema, _) => (UNKNOWN_SCHEMA, SYNTAX),

@@ -26,6 +26,7 @@ pub(super) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The server's capabilities. `CLIENT_QUERY_ATTRIBUTES` is omitted because it breaks MariaDB clients.
 const OWN: CapabilityFlags = CapabilityFlags::CLIENT_LONG_PASSWORD
+    .union(CapabilityFlags::CLIENT_FOUND_ROWS)
     .union(CapabilityFlags::CLIENT_LONG_FLAG)
     .union(CapabilityFlags::CLIENT_CONNECT_WITH_DB)
     .union(CapabilityFlags::CLIENT_COMPRESS)

@@ -32,6 +32,8 @@ pub(super) struct End {
     pub status: StatusFlags,
     /// The number of warnings that the statement raised. Unless it is zero, drivers may run `SHOW WARNINGS`.
     pub warnings: usize,
+    /// The number of rows that the statement wrote.
+    pub affected_rows: u64,
 }
 
 impl End {
@@ -40,8 +42,10 @@ impl End {
     }
 
     fn ok(self, head: u8) -> Vec<u8> {
-        // Zero affected rows and no last insert ID.
-        let mut packet = vec![head, 0, 0];
+        let mut packet = vec![head];
+        packet.put_lenenc_int(self.affected_rows);
+        // There is no last insert ID.
+        packet.put_u8(0);
         packet.put_u16_le(self.status.bits());
         packet.put_u16_le(self.warnings());
         packet

@@ -259,7 +259,17 @@ impl<'a> Session<'a> {
         status.set(StatusFlags::SERVER_MORE_RESULTS_EXISTS, more);
         // Clients choose their string escaping by this flag.
         status.set(StatusFlags::SERVER_STATUS_NO_BACKSLASH_ESCAPES, unum_sql::has_no_escapes(&self.sql));
-        End { status, warnings }
+        End { status, warnings, affected_rows: 0 }
+    }
+
+    /// The end of a statement that has this footer.
+    fn end_of(&self, footer: &ResultFooter, warnings: usize, more: bool) -> End {
+        let written = footer.written.unwrap_or_default();
+        let counts_matches = self.both.contains(CapabilityFlags::CLIENT_FOUND_ROWS);
+        End {
+            affected_rows: if counts_matches { written.matched } else { written.affected },
+            ..self.status(warnings, more)
+        }
     }
 
     /// The idle timeout.
@@ -425,6 +435,8 @@ impl<'a> Session<'a> {
     /// Starts executing a statement.
     async fn begun(&mut self, sql: String, values: Vec<Value>) -> Result<ResultStream, StatementError> {
         let query = self.query(sql, values)?;
+        // A statement that fails must not leave the count of the one before.
+        self.sql.variables.remove(SqlSession::ROW_COUNT);
         let begun = self.services.queries.execute(query, self.requester.clone());
         tokio::select! {
             begun = begun => Ok(begun?),
@@ -448,7 +460,7 @@ impl<'a> Session<'a> {
         }
         let footer = self.rows(&mut parts, form).await?;
         self.sql.apply(&sent, &footer);
-        let end = self.status(parts.raised_warnings(&footer), more);
+        let end = self.end_of(&footer, parts.raised_warnings(&footer), more);
         let packet = if has_rows { end.of_rows(self.is_old()) } else { end.done() };
         self.wire.put(&packet);
         Ok(())
@@ -519,7 +531,7 @@ impl<'a> Session<'a> {
         self.seen = self.seen.max(head.header.revision);
         self.sql.apply(&sent, &footer);
         if head.schema.fields().is_empty() {
-            self.done(warnings);
+            self.wire.put(&self.end_of(&footer, warnings, false).done());
             return Ok(());
         }
         self.prepared.put_cursor(id, cursor)?;

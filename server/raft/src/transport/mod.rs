@@ -20,6 +20,7 @@ mod commit_notices;
 mod compatibility;
 mod dialer;
 pub mod error;
+mod forwarded_write;
 mod history;
 pub mod inbound;
 pub(crate) mod leader_check;
@@ -33,6 +34,7 @@ pub(crate) mod validate;
 
 pub use bootstrap_client::{BootstrapClient, BootstrapRequest};
 pub use channels::{Channels, Destination};
+pub use forwarded_write::{ForwardedWrite, WriteOutcome};
 pub use history::{HistoryFile, Inventory, TotalsFile};
 pub use network::Network;
 pub use peer_client::{Kill, PeerClient, PeerError, Report, ReportAnswer, stores_from_wire, stores_to_wire};

@@ -105,7 +105,11 @@ impl PeerClient {
         self.client_for(to, Purpose::Leader)
     }
 
-    fn client_for(&self, to: Destination<'_>, purpose: Purpose) -> Result<(ReplicaClient<Channel>, String), PeerError> {
+    pub(super) fn client_for(
+        &self,
+        to: Destination<'_>,
+        purpose: Purpose,
+    ) -> Result<(ReplicaClient<Channel>, String), PeerError> {
         self.channels.client(to, purpose).map_err(|e| PeerError::NotReached(format!("{}: {e}", to.addr)))
     }
 
@@ -422,7 +426,7 @@ pub(super) async fn with_timeout<T>(
     reply.map_err(late)?.map(tonic::Response::into_inner).map_err(|e| from_status(addr, &e))
 }
 
-fn from_status(addr: &str, status: &tonic::Status) -> PeerError {
+pub(super) fn from_status(addr: &str, status: &tonic::Status) -> PeerError {
     let what = format!("{addr}: {}", innermost(status));
     match status.code() {
         tonic::Code::FailedPrecondition | tonic::Code::NotFound => PeerError::NotReached(what),

@@ -23,6 +23,7 @@ mod grant_warnings;
 pub(crate) mod history;
 mod idle_services;
 pub(crate) mod kill;
+mod operator_table;
 pub mod replica_settings;
 mod revocation;
 mod rollout;

@@ -31,6 +31,11 @@ impl QueryTask {
             Command::SetSession(new) => return self.set_session(*new).await,
             Command::BeginSnapshot(session) => return self.begin_snapshot(*session).await,
             Command::Kill { id, connection } => return self.kill(id, connection).await,
+            Command::Write(write) => {
+                let change_key = mutation.author.change_key(write.change_key.as_deref());
+                return self.done_writing(self.write(&write, change_key).await?).await;
+            }
+            Command::DefineTable(definition) => mutation.define_table(&definition).await?,
             Command::KillSession(kill) => mutation.kill_session(&kill).await?,
             Command::RecordEvent { event, change_key } => mutation.record_event(event, change_key.as_deref()).await?,
             Command::Collector(change) => mutation.change_collector(change).await?,

@@ -39,6 +39,7 @@ impl ErrorCode {
                 BarrierError::Overloaded { .. } | BarrierError::Stopping { .. } | BarrierError::LeftBehind { .. },
             )
             | Error::TooMany(_)
+            | Error::NoLeader(_)
             | Error::Stopping { .. } => Self::Unavailable,
             Error::Sql(unum_sql::Error::Unavailable(_)) => Self::Unavailable,
             Error::Gone | Error::ChangeEnded(_) | Error::KillUnknown(_) => Self::Cancelled,

@@ -24,6 +24,8 @@ pub(super) enum ResultMode {
     Rows,
     /// Run it for a watch, if it is a read of current data.
     WatchedRows,
+    /// Run it for another replica, which audits it, if it writes an operator table.
+    ForwardedWrite,
     /// Only describe its result columns.
     Columns,
 }
@@ -65,7 +67,7 @@ impl Replica {
         result: Result<T, Error>,
     ) -> Result<T, Error> {
         match (result, result_mode) {
-            (Ok(value), ResultMode::Rows | ResultMode::WatchedRows) => {
+            (Ok(value), ResultMode::Rows | ResultMode::WatchedRows | ResultMode::ForwardedWrite) => {
                 tracked.finish();
                 Ok(value)
             }

@@ -70,7 +70,8 @@ impl Replica {
         handle.add_rows(rows);
         let head = Head::new(self.header(revision, &execution.head.coverage), &execution.head);
         let warnings = execution.head.coverage.warnings;
-        let footer = ResultFooter { rows: rows as u64, elapsed: limit.started().elapsed(), warnings, session: None };
+        let footer =
+            ResultFooter { rows: rows as u64, elapsed: limit.started().elapsed(), warnings, ..ResultFooter::default() };
         let parts = batches.into_iter().map(Part::Rows).chain([Part::End(footer)]).collect();
         Ok(LookupAttempt::Answered(head, parts))
     }
@@ -108,7 +109,7 @@ impl Replica {
             rows: small.rows as u64,
             elapsed: limit.started().elapsed(),
             warnings: head.coverage.warnings,
-            session: None,
+            ..ResultFooter::default()
         };
         Ok(Answer::Found(Found { head: found, footer, cells: small.cells }))
     }
@@ -116,6 +117,7 @@ impl Replica {
 
 /// The result of trying a statement as a lookup.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost each lookup an allocation")]
 pub enum Answer {
     /// The complete result.
     Found(Found),

@@ -19,6 +19,7 @@ mod task;
 mod thread_pool;
 mod time_limit;
 mod watchdog;
+mod write;
 
 pub use self::error_code::ErrorCode;
 pub use self::lookup::{Answer, Found};

@@ -38,6 +38,8 @@ pub(super) struct Replica {
     pub(super) history: Arc<HistoryService>,
     pub(super) application: &'static dyn Application,
     pub(super) live: Arc<LiveReplica>,
+    /// Held by the write that the leader evaluates or commits. Waiting writes get it in order.
+    pub(super) write_turn: tokio::sync::Mutex<()>,
     /// The histogram of read barrier latency, cached to avoid a metrics registry lookup for each query.
     barrier_seconds: OnceLock<metrics::Histogram>,
 }
@@ -62,7 +64,18 @@ impl Replica {
             analyzer,
             overdue: Arc::default(),
         });
-        Self { group, own, engine, log, audit, history, application, live, barrier_seconds: OnceLock::new() }
+        Self {
+            group,
+            own,
+            engine,
+            log,
+            audit,
+            history,
+            application,
+            live,
+            write_turn: Default::default(),
+            barrier_seconds: OnceLock::new(),
+        }
     }
 
     /// Waits for the state that a query reads, at most until its deadline, and records the wait.

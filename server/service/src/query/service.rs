@@ -177,7 +177,7 @@ impl QueryService {
         replica.complete(&query, tracked, ResultMode::Rows, answer).map_err(counted)
     }
 
-    async fn begin(
+    pub(super) async fn begin(
         &self,
         query: Query,
         requester: Requester,

@@ -13,7 +13,7 @@ use unum_common::thread_pool::Ended;
 use unum_proto::model::limits::SESSION_WARNINGS_MAX;
 use unum_proto::model::secrets::is_secret_statement;
 use unum_proto::model::{Diagnostic, Query, ResultFooter, SqlSession};
-use unum_sql::{Action, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows, transaction};
+use unum_sql::{Action, Command, Coverage, Execution, Origins, Prepared, Read, RowStream, Rows, transaction};
 
 use super::lifecycle::{ResultMode, fail};
 use super::lookup::QueryStage;
@@ -21,6 +21,7 @@ use super::replica::Replica;
 use super::result::{Event, Head, Part};
 use super::thread_pool::{Running, Threads};
 use super::time_limit::TimeLimit;
+use super::write::Written;
 use super::{Error, thread_pool};
 use crate::audit::Outcome;
 use crate::auth::principal::Requester;
@@ -134,6 +135,9 @@ impl QueryTask {
 
     /// Records the statement's outcome in the audit log.
     fn record(&self, ran: Result<(), &Error>) {
+        if self.result_mode == ResultMode::ForwardedWrite {
+            return;
+        }
         // The statement itself has committed, whatever the nodes make of its change.
         let ran = if matches!(ran, Err(Error::ChangeFailed(_) | Error::ChangePending(_))) { Ok(()) } else { ran };
         let outcome = match ran {
@@ -164,6 +168,11 @@ impl QueryTask {
         handle.set_statement(&prepared);
         if self.result_mode == ResultMode::WatchedRows && !matches!(prepared.action, Action::Read(_)) {
             return Err(unum_sql::watch::not_a_select().into());
+        }
+        if self.result_mode == ResultMode::ForwardedWrite
+            && !matches!(prepared.action, Action::Command(Command::Write(_)))
+        {
+            return Err(Error::refused("only a write of an operator table can be forwarded"));
         }
         transaction::check(&prepared, &query.session, self.requester.keeps_session)?;
         Ok(prepared)
@@ -219,9 +228,18 @@ impl QueryTask {
         warnings: Vec<Diagnostic>,
         session: Option<SqlSession>,
     ) -> Result<(), Error> {
+        self.without_rows(revision, self.footer(0, warnings, session)).await
+    }
+
+    /// Completes a write of an operator table.
+    pub(super) async fn done_writing(&self, Written { revision, rows, warnings }: Written) -> Result<(), Error> {
+        self.without_rows(revision, ResultFooter { written: Some(rows), ..self.footer(0, warnings, None) }).await
+    }
+
+    async fn without_rows(&self, revision: u64, footer: ResultFooter) -> Result<(), Error> {
         let header = self.replica.header(revision, &Coverage::default());
         let head = Head { header, schema: Arc::new(Schema::empty()), origins: Origins::default() };
-        self.whole(head, VecDeque::new(), self.footer(0, warnings, session)).await
+        self.whole(head, VecDeque::new(), footer).await
     }
 
     async fn read_at(&self, state: Arc<State>, read: &Read) -> Result<(), Error> {
@@ -306,7 +324,7 @@ impl QueryTask {
     fn footer(&self, rows: u64, mut warnings: Vec<Diagnostic>, session: Option<SqlSession>) -> ResultFooter {
         warnings.extend(unum_sql::warnings::taken());
         warnings.truncate(SESSION_WARNINGS_MAX);
-        ResultFooter { rows, elapsed: self.limit.started().elapsed(), warnings, session }
+        ResultFooter { rows, elapsed: self.limit.started().elapsed(), warnings, session, written: None }
     }
 
     /// Reserves channel capacity, marks the query finished, then sends. The query can thus be killed while blocked, and

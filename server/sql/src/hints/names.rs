@@ -13,6 +13,7 @@ use unum_proto::schemas;
 use super::equivalents::{self, COLUMNS, FUNCTIONS, TABLES};
 use crate::history::signatures;
 use crate::tables::information_schema::pushed;
+use crate::tables::target;
 use crate::{Error, Named, ReadContext, system_tables};
 
 /// The maximum number of characters of a name to compare. Truncating longer names bounds the cost of a comparison.
@@ -146,7 +147,7 @@ fn available_columns(valid: &[Column]) -> String {
             names.push("… (DESCRIBE lists all)");
             break;
         }
-        if !names.contains(&column.name.as_str()) {
+        if column.name != target::POSITION && !names.contains(&column.name.as_str()) {
             names.push(&column.name);
         }
     }

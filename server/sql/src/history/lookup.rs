@@ -58,7 +58,8 @@ impl HistoryTable {
         let name = sampled_name(view, name).filter(|name| is_visible(view, name.as_str()))?;
         let mut stored = stored_columns(view, &name, &ALL_IDS);
         stored.iter_mut().filter(|column| column.was_temporarily_text()).for_each(Stored::read_as_number);
-        let mut origins = with_provenance(&stored, if is_nodes(&name) { &[] } else { &Origin::PROVENANCE });
+        let is_pushed = !is_nodes(&name) && view.state.operator_table(&name).is_none();
+        let mut origins = with_provenance(&stored, if is_pushed { &Origin::PROVENANCE } else { &[] });
         origins.extend([Origin::SampleId, Origin::SampledAt]);
         let mut table = Self::new(name, stored, Function::Rows, origins);
         if is_nodes(&table.name) {

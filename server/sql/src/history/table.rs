@@ -103,7 +103,7 @@ impl HistoryTable {
     pub(crate) fn at_sample(table: &Table, sample: Sample, node: Option<NodeKey>) -> Self {
         let column = |column: &unum_proto::model::Column| Stored::new(column.name.as_str(), column.data_type, "");
         let stored: Vec<Stored> = table.schema.columns.iter().map(column).collect();
-        let origins = with_provenance(&stored, &Origin::PROVENANCE);
+        let origins = with_provenance(&stored, if table.is_operator_table() { &[] } else { &Origin::PROVENANCE });
         Self {
             samples: Some(vec![sample]),
             node,

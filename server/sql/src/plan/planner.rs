@@ -20,6 +20,7 @@ use unum_dialect::lower::Lowering;
 use unum_dialect::syntax::Fingerprint;
 use unum_dialect::syntax::names::{CATALOG, DEFAULT_SCHEMA, HISTORY, current_schema};
 use unum_dialect::variables;
+use unum_dialect::warnings;
 use unum_dialect::{lower, registry};
 
 use super::plan::{Plan, batch_rows, calls, is_reusable};
@@ -128,7 +129,7 @@ impl Planner {
         select: &'a Select,
     ) -> Result<(Arc<Plan>, Option<&'a PlanKey>), Error> {
         let of = |ast: &Ast| DfStatement::Statement(Box::new(ast.clone()));
-        let kept_under = select.kept_under.as_ref();
+        let (kept_under, is_stored) = (select.kept_under.as_ref(), select.is_stored);
         let resolved = expansion.resolve_history(view, session, select).await?;
         let (view, session, select) = resolved.as_ref().map_or((view, session, select), |resolved| resolved.parts());
         expansion.add(view, session, &select.statement).await?;
@@ -140,7 +141,8 @@ impl Planner {
         let local_times = logical.as_ref().map(local_times::of).unwrap_or_default();
         let explained = |error| errors::explain(error, &select.statement, session);
         let zone = variables::time_zone(&view.session);
-        let mut lowering = lowering(session, zone);
+        let new_lowering = || lowering(session, zone).with_hidden_digits(is_stored);
+        let mut lowering = new_lowering();
         let logical = logical.and_then(|logical| lowered(&mut lowering, logical)).map_err(explained)?;
         // The parser has rejected writes. Verify this for every plan node, including subqueries.
         SQLOptions::new()
@@ -182,14 +184,17 @@ impl Planner {
             })
         };
         let kept_under = kept_under.filter(|_| is_cacheable);
+        // Constants are evaluated while planning, so a cached plan would not repeat their warnings.
         if let Some(kept_under) = kept_under
             && !apply::has_any(&logical)
-            && let Some((physical, parameters)) = open_plan(session, zone, &statement, &kept_under.fingerprint).await?
+            && let Some((physical, parameters)) =
+                open_plan(session, new_lowering(), &statement, &kept_under.fingerprint).await?
+            && !warnings::has_any()
         {
             return Ok((plan(physical, parameters), Some(kept_under)));
         }
         let physical = physical(session, &session.optimize(&logical)?).await?;
-        let kept_under = kept_under.filter(|_| is_reusable(&physical.0));
+        let kept_under = kept_under.filter(|_| is_reusable(&physical.0) && !warnings::has_any());
         Ok((plan(physical, Vec::new()), kept_under))
     }
 
@@ -273,7 +278,7 @@ fn lowered(lowering: &mut Lowering, logical: LogicalPlan) -> datafusion::error::
     group_keys::unmark(logical)
         .and_then(lower::collations::apply)
         .and_then(|logical| lowering.plan(logical))
-        .and_then(lower::shown)
+        .and_then(|logical| lowering.shown(logical))
         .and_then(|logical| apply::extract(logical, lowering.time_zone()))
         .and_then(workaround("global_aggregate_filter", global_aggregate_filter::rewrite))
         .and_then(workaround("group_keys", group_keys::rewrite))
@@ -289,7 +294,7 @@ fn lowering(session: &SessionState, zone: &str) -> Lowering {
 /// such literals or the plan is not reusable.
 async fn open_plan(
     session: &SessionState,
-    zone: &str,
+    lowering: Lowering,
     statement: &Ast,
     fingerprint: &Fingerprint,
 ) -> Result<Option<((Arc<dyn ExecutionPlan>, usize), Vec<Parameter>)>, Error> {
@@ -299,7 +304,7 @@ async fn open_plan(
     let planned = session.statement_to_plan(DfStatement::Statement(Box::new(opened))).await;
     let Ok(logical) = planned.and_then(|logical| {
         let literals = parameterize::literals(fingerprint);
-        lowered(&mut lowering(session, zone).with_literals(literals), logical)
+        lowered(&mut lowering.with_literals(literals), logical)
     }) else {
         return Ok(None);
     };

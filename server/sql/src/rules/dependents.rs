@@ -27,6 +27,8 @@ pub enum RemovedInput<'a> {
     View(&'a str),
     /// A dropped table, which also gets no further samples.
     Table(&'a str),
+    /// A dropped operator table.
+    OperatorTable(&'a str),
     /// A table that is excluded from history.
     History(&'a str),
 }
@@ -36,7 +38,9 @@ impl RemovedInput<'_> {
         let pushed = cluster_table(name).unwrap_or(name);
         match self {
             Self::View(view) => schema == DEFAULT_SCHEMA && name == view,
-            Self::Table(table) => matches!(schema, DEFAULT_SCHEMA | HISTORY | LAST_KNOWN) && pushed == table,
+            Self::Table(table) | Self::OperatorTable(table) => {
+                matches!(schema, DEFAULT_SCHEMA | HISTORY | LAST_KNOWN) && pushed == table
+            }
             Self::History(table) => schema == HISTORY && pushed == table,
         }
     }
@@ -47,6 +51,7 @@ impl fmt::Display for RemovedInput<'_> {
         match self {
             Self::View(view) => write!(f, "view {view}"),
             Self::Table(table) => write!(f, "{CLUSTER_PREFIX}{table}"),
+            Self::OperatorTable(table) => write!(f, "table {table}"),
             Self::History(table) => write!(f, "the history of {CLUSTER_PREFIX}{table}"),
         }
     }

@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use rand::distr::{Alphanumeric, SampleString};
 use sqlparser::tokenizer::Token;
 use unum_catalog::access::password::{SALT_CHARS, Verifier};
-use unum_catalog::access::{AccountChange, Granted, KINDS, Kind, Privilege, Scope, Tables};
+use unum_catalog::access::{AccountChange, Granted, KINDS, Kind, Privilege, Scope, Tables, WRITE};
 use unum_dialect::syntax::cursor::Cursor;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, cluster_table, current_schema};
 use unum_dialect::variables;
@@ -200,6 +200,9 @@ fn granted(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<Granted,
                 return statement.expected("AS and a node scope, such as TYPE tikv");
             }
             granted.privileges.insert(Privilege::Push(nodes(statement)?));
+        } else if is_write(statement) {
+            statement.skip(1);
+            kinds.insert(WRITE.0);
         } else if let Some((kind, ..)) = KINDS.iter().find(|(kind, ..)| statement.take(kind)) {
             if *kind == "SELECT" && statement.take_token(&Token::LParen) {
                 columns.extend(column_names(statement)?);
@@ -213,8 +216,8 @@ fn granted(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<Granted,
             // Reject an unsupported privilege name only if ON follows. Without ON, the same word can be a role name.
             if is_foreign && is_next(statement, &["ON"]) {
                 return Err(Error::Invalid(format!(
-                    "Unum has no privilege {role}; use PUSH AS TYPE t to write rows, or CONFIG ON TYPE t to change \
-                     settings (see SHOW PRIVILEGES); {IF_FOR_DATABASE}"
+                    "Unum has no privilege {role}; use WRITE ON t for an operator table, PUSH AS TYPE t to push rows, or \
+                     CONFIG ON TYPE t to change settings (see SHOW PRIVILEGES); {IF_FOR_DATABASE}"
                 )));
             }
             granted.roles.insert(role);
@@ -231,6 +234,12 @@ fn granted(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<Granted,
             return Ok(granted);
         }
     }
+}
+
+/// Whether the privilege `WRITE` is next. Without `ON`, the word is the name of a role.
+fn is_write(statement: &Cursor<'_>) -> bool {
+    let is_on = matches!(&statement.peek_ahead(1).token, Token::Word(word) if word.value.eq_ignore_ascii_case("ON"));
+    is_on && is_next(statement, &[WRITE.0])
 }
 
 /// Parses column names up to and including the closing parenthesis.
@@ -274,7 +283,8 @@ fn privileges(statement: &Cursor<'_>, kind: &str, on: Option<&Object>) -> Result
         ("ALL", None | Some(Object::Everything)) => Privilege::all().to_vec(),
         ("SELECT", None) => return statement.expected("ON * or ON a table"),
         ("CONFIG", None) => return statement.expected("ON and a node scope, such as TYPE tikv"),
-        // SELECT is the only table privilege.
+        ("WRITE", Some(Object::Table(table))) => vec![Privilege::Write(table.clone())],
+        ("WRITE", _) => return Err(Error::Invalid("WRITE is granted on one operator table; name it".into())),
         ("SELECT" | "ALL", Some(Object::Table(table))) => vec![Privilege::Select(Tables::Named(table.clone()))],
         ("CONFIG", Some(Object::Nodes(scope))) => vec![Privilege::Config(scope.clone())],
         (_, None | Some(Object::Everything)) => of_all(),

@@ -11,7 +11,7 @@ use unum_dialect::variables::Context;
 
 use super::configure::Verb;
 use super::show::{self, Show};
-use super::{account, collector, drop_node, drop_table, history, reset_config, revoke_certificates, rule};
+use super::{account, collector, drop_node, history, reset_config, revoke_certificates, rule};
 use crate::Error;
 
 /// A kind of statement, identified by its leading keywords.
@@ -42,8 +42,14 @@ pub(super) enum Grammar {
     Configure(Verb),
     /// Another change to replicated state, with its parser.
     Change(ChangeGrammar),
+    /// A change to the rows of an operator table.
+    Write,
+    /// `CREATE TABLE`.
+    CreateTable,
     /// `ALTER TABLE`.
     AlterTable,
+    /// `DROP TABLE`.
+    DropTable,
     /// A change to users or roles.
     Account(AccountGrammar),
     /// A change to session variables.
@@ -129,7 +135,7 @@ pub static HEADS: &[Head] = &[
     show(&["SHOW WARNINGS", "SHOW ERRORS"], "SHOW WARNINGS", "Shows the warnings from the previous statement.", &show::WARNINGS),
     show(&["SHOW PROCESSLIST"], "SHOW [FULL] PROCESSLIST", "Lists the queries running on the serving replica.", &show::PROCESSLIST),
     show(&["SHOW FULL PROCESSLIST"], "", "", &show::FULL_PROCESSLIST),
-    show(&["SHOW INDEX", "SHOW INDEXES", "SHOW KEYS"], "SHOW INDEX FROM t", "Returns no rows: tables have no indexes.", &show::INDEX),
+    show(&["SHOW INDEX", "SHOW INDEXES", "SHOW KEYS"], "SHOW INDEX FROM t", "Shows the primary key of an operator table. There are no other indexes.", &show::INDEX),
     show(&["SHOW CHARSET", "SHOW CHARACTER SET"], "SHOW CHARSET, SHOW COLLATION", "Lists the supported character set and collation.", &show::CHARACTER_SETS),
     show(&["SHOW COLLATION"], "", "", &show::COLLATIONS),
     show(&["SHOW ENGINES", "SHOW STORAGE ENGINES"], "SHOW ENGINES", "Lists the storage engine.", &show::ENGINES),
@@ -151,13 +157,18 @@ pub static HEADS: &[Head] = &[
     Head { words: &["START TRANSACTION"], usage: "START TRANSACTION WITH CONSISTENT SNAPSHOT", about: "On a MySQL connection, reads one revision until the transaction ends. See [Snapshot transactions](#snapshot-transactions).", grammar: Grammar::Transaction },
     sql(&["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE SAVEPOINT"], "BEGIN, COMMIT, ROLLBACK", "Begins or ends a [transaction](#transactions), which undoes nothing."),
     sql(&["LOCK TABLES", "UNLOCK TABLES"], "", ""),
+    Head { words: &["CREATE TABLE"], usage: "CREATE TABLE [IF NOT EXISTS] t (c type [NOT NULL] [DEFAULT value],… PRIMARY KEY (columns))", about: "Creates an [operator table](OPERATOR-TABLES.md), whose rows SQL writes.", grammar: Grammar::CreateTable },
+    Head { words: &["INSERT"], usage: "INSERT [IGNORE \\| OVERWRITE] INTO t [(columns)] VALUES (…) \\| SELECT … [ON DUPLICATE KEY UPDATE c = value]", about: "Adds rows to an operator table. `OVERWRITE` deletes all other rows.", grammar: Grammar::Write },
+    Head { words: &["REPLACE"], usage: "REPLACE INTO t [(columns)] VALUES (…) \\| SELECT …", about: "Adds rows to an operator table, in place of those with the same keys.", grammar: Grammar::Write },
+    Head { words: &["DELETE"], usage: "DELETE FROM t [WHERE …] [ORDER BY …] [LIMIT n]", about: "Deletes rows of an operator table.", grammar: Grammar::Write },
     configure(&["SET CONFIG"], "SET CONFIG ALL \\| type \\| 'node' key = value [options]", "Changes node configuration. Options include `DRY RUN`, `CANARY n`, `ROLLOUT 1, 25%, 100% [BAKE 10m] [GUARD rule]`, `ENFORCE` and `WAIT 10s`. See [Fleet configuration](FLEET-CONFIG.md).", Verb::Set),
-    configure(&["UPDATE"], "UPDATE cluster_config …", "Changes one setting on the nodes that match the `WHERE` condition.", Verb::Update),
+    configure(&["UPDATE"], "UPDATE t SET c = value [WHERE …] [ORDER BY …] [LIMIT n], UPDATE cluster_config …", "Changes rows of an operator table, or one setting on the nodes that match the `WHERE` condition.", Verb::Update),
     configure(&["PAUSE CHANGE"], "PAUSE CHANGE id", "Keeps a [rollout](ROLLOUTS.md) from advancing.", Verb::Pause),
     configure(&["RESUME CHANGE"], "RESUME CHANGE id [FORCE]", "Continues a canary change or a paused rollout. `FORCE` overrides a failed canary or an untested stage.", Verb::Resume),
     configure(&["CANCEL CHANGE"], "CANCEL CHANGE id", "Cancels a change that is in progress.", Verb::Cancel),
     configure(&["ROLLBACK CHANGE"], "ROLLBACK CHANGE id", "Restores the values that a change replaced.", Verb::Rollback),
-    change(&["DROP TABLE"], "DROP TABLE [IF EXISTS] cluster_t [CHANGE KEY 'text']", "Drops a pushed table for all nodes. A later push creates it again.", drop_table::parse),
+    Head { words: &["DROP TABLE"], usage: "DROP TABLE [IF EXISTS] t \\| cluster_t [CHANGE KEY 'text']", about: "Drops an operator table, or a pushed table for all nodes. A later push creates a pushed table again.", grammar: Grammar::DropTable },
+    Head { words: &["ALTER TABLE"], usage: "ALTER TABLE t ADD COLUMN c type \\| DROP COLUMN c", about: "Adds a column to an operator table, or drops one.", grammar: Grammar::AlterTable },
     Head { words: &["ALTER TABLE"], usage: "ALTER TABLE cluster_t DROP COLUMN [IF EXISTS] c \\| MODIFY c type \\| SET KEY (columns) [COUNTERS (columns)] \\| SET KEY DEFAULT \\| RESERVE FOR types [FORCE] \\| UNRESERVE [CHANGE KEY 'text']", about: "Drops a pushed column, or changes its type if every value converts without loss. Also names a table's [key and counters](HISTORY.md#declared-counters), or [reserves it](PUSH.md#reserve-a-table) for some node types.", grammar: Grammar::AlterTable },
     Head { words: &["CREATE VIEW", "CREATE OR REPLACE", "CREATE ALGORITHM", "CREATE DEFINER", "CREATE SQL SECURITY"], usage: "CREATE [OR REPLACE] VIEW v [(columns)] AS SELECT …", about: "Stores a query under a name. See [Views](VIEWS.md).", grammar: Grammar::CreateView },
     Head { words: &["DROP VIEW"], usage: "DROP VIEW [IF EXISTS] v", about: "Drops one or more views.", grammar: Grammar::DropView },
@@ -201,6 +212,8 @@ const EXAMPLES: &[&str] = &[
     "SHOW CONFIG LIKE 'max_connections'",
     "SET CONFIG postgres work_mem = '8MB' DRY RUN",
     "UPDATE cluster_config SET value = '8MB' WHERE `key` = 'work_mem' AND node_id LIKE 'eu%' DRY RUN",
+    "CREATE TABLE drained (id VARCHAR(64) PRIMARY KEY, reason TEXT)",
+    "INSERT INTO drained VALUES ('api3', 'disk')",
     "RESET CONFIG postgres work_mem",
     "CREATE COLLECTOR extensions ON TYPE postgres EVERY '1h' AS 'SELECT extname, extversion FROM pg_extension' WAIT",
     "RECORD EVENT 'checkout 4.2' KIND 'deploy'",
@@ -350,7 +363,7 @@ mod tests {
             ("SET x = 1", Some("SET name = value, SET @name = value, SET NAMES …")),
             ("show full tables", Some("")),
             ("SHOW `TABLES`", None),
-            ("INSERT INTO t VALUES (1)", None),
+            ("TRUNCATE t", None),
             ("", None),
         ] {
             let tokens = Tokenizer::new(&UnumDialect, sql).tokenize_with_location().expect("tokens");

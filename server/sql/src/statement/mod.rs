@@ -9,6 +9,7 @@ mod change_key;
 pub mod collector;
 mod column_names;
 pub mod configure;
+pub(crate) mod define_table;
 mod describe;
 mod drop_node;
 mod drop_table;
@@ -25,6 +26,7 @@ mod show;
 mod text;
 pub mod transaction;
 pub(crate) mod view;
+pub(crate) mod write;
 
 use std::sync::Arc;
 
@@ -100,6 +102,10 @@ pub enum Command {
         /// The statement's `CHANGE KEY`.
         change_key: Option<String>,
     },
+    /// Creates, alters or drops an operator table.
+    DefineTable(Box<define_table::TableDefinition>),
+    /// Changes the rows of an operator table.
+    Write(Box<write::Write>),
     /// Creates or drops views.
     View(ViewChange),
     /// Creates or drops a collector.
@@ -144,13 +150,13 @@ pub fn parse(tokens: &Tokens, fingerprint: Option<Fingerprint>, context: &Contex
 /// A statement with `AS OF` clauses. Its plan is never cached.
 fn parse_as_of(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error> {
     match heads::find(tokens.all()).map(|(head, _)| &head.grammar) {
-        Some(Grammar::CreateView) => parse_any(tokens, context),
+        Some(Grammar::CreateView | Grammar::Write) => parse_any(tokens, context),
         None | Some(Grammar::Sql | Grammar::Describe) => {
             let (statement, column_names) = tree(tokens)?;
             classify(statement, column_names, context)
         }
         Some(_) => Err(Error::Invalid(
-            "AS OF is supported only in SELECT, EXPLAIN and views; elsewhere, use the tables of schema history".into(),
+            "AS OF is supported only in SELECT, EXPLAIN, INSERT … SELECT and views; elsewhere, use the tables of schema history".into(),
         )),
     }
 }
@@ -182,8 +188,28 @@ fn check_stored_query(tokens: &Tokens) -> Result<(), Error> {
     Ok(())
 }
 
+/// Parses a statement that names an operator table. Other kinds of tables share the leading keywords.
+fn parse_for_operator_table(head: &Head, tokens: &Tokens, context: &Context<'_>) -> Result<Option<Command>, Error> {
+    Ok(match head.grammar {
+        Grammar::Write | Grammar::Configure(configure::Verb::Update) => {
+            write::parse(tokens, context)?.map(|write| Command::Write(Box::new(write)))
+        }
+        Grammar::CreateTable | Grammar::AlterTable | Grammar::DropTable => {
+            define_table::parse(tokens, context)?.map(|definition| Command::DefineTable(Box::new(definition)))
+        }
+        _ => None,
+    })
+}
+
 fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error> {
-    match heads::find(tokens.all()) {
+    let head = heads::find(tokens.all());
+    if let Some((head, _)) = head
+        && let Some(command) = parse_for_operator_table(head, tokens, context)?
+    {
+        return Ok(Statement::Command(command));
+    }
+
+    match head {
         Some((Head { grammar: Grammar::Show(show), .. }, words)) => {
             let select = show::parse(show, tokens.in_lower_case(), words, context)?;
             complexity::check_reads(&select.statement)?;
@@ -206,6 +232,9 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
         }
         Some((Head { grammar: Grammar::Change(parse), .. }, words)) => {
             return change(tokens.in_lower_case(), words, |statement| parse(statement, context));
+        }
+        Some((Head { grammar: Grammar::DropTable, .. }, words)) => {
+            return change(tokens.in_lower_case(), words, |statement| drop_table::parse(statement, context));
         }
         Some((Head { grammar: Grammar::AlterTable, .. }, words)) => {
             let mut statement = Cursor::new(tokens.in_lower_case());
@@ -294,7 +323,7 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
             statement.end("end of statement")?;
             return Ok(Statement::Command(Command::Administer(change)));
         }
-        Some((Head { grammar: Grammar::Sql, .. }, _)) => {}
+        Some((Head { grammar: Grammar::Sql | Grammar::Write | Grammar::CreateTable, .. }, _)) => {}
         // `SHOW COUNT(*)` has no head, because a head consists of keywords.
         None => {
             if let Some(select) = show::count::parse(tokens.all().to_vec(), context)? {
@@ -370,20 +399,19 @@ fn refused(statement: &Ast) -> Error {
     let words: Vec<&str> = text.split_whitespace().take(2).collect();
     let words = words.join(" ");
     match statement {
-        Ast::Insert(_)
-        | Ast::Update(_)
-        | Ast::Delete(_)
-        | Ast::Merge(_)
-        | Ast::Truncate(_)
-        | Ast::LoadData { .. }
-        | Ast::Copy { .. } => Error::ReadsOnly(format!(
-            "{words} is not supported; rows change only when nodes push them, as with `unum push`; {IF_FOR_DATABASE}"
+        Ast::Insert(_) | Ast::Update(_) | Ast::Delete(_) => Error::ReadsOnly(format!(
+            "{words} is not supported here: it writes one operator table, as made by CREATE TABLE; other rows change \
+             only when nodes push them, as with `unum push`; {IF_FOR_DATABASE}"
+        )),
+        Ast::Merge(_) | Ast::Truncate(_) | Ast::LoadData { .. } | Ast::Copy { .. } => Error::ReadsOnly(format!(
+            "{words} is not supported; use INSERT, DELETE or `unum load` for an operator table, and `unum push` for \
+             a pushed one; {IF_FOR_DATABASE}"
         )),
         Ast::AlterView { .. } => Error::ReadsOnly("ALTER VIEW is not supported; use CREATE OR REPLACE VIEW".into()),
         _ if words.to_uppercase().starts_with("SHOW") => Error::Syntax(format!("{words} is not supported")),
         _ if words.to_uppercase().starts_with("CREATE") || words.to_uppercase().starts_with("ALTER") => {
             Error::ReadsOnly(format!(
-                "{words} is not supported; `unum push` creates tables and adds columns, and CREATE VIEW saves a query; \
+                "{words} is not supported; CREATE TABLE and `unum push` create tables, and CREATE VIEW saves a query; \
                  {IF_FOR_DATABASE}"
             ))
         }

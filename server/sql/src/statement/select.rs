@@ -22,6 +22,8 @@ pub struct Select {
     pub(crate) is_status: bool,
     /// Whether all tables include the nodes that no longer run.
     pub(crate) reads_last_known: bool,
+    /// Whether the result is stored. A quotient then keeps the digits that a client would not see, as in MySQL.
+    pub(crate) is_stored: bool,
     /// The plan cache key, if the statement's text alone determines the plan.
     pub(crate) kept_under: Option<PlanKey>,
     /// An object name, and the statement to run instead if that object is a view. `SHOW CREATE` returns different
@@ -62,6 +64,7 @@ impl Select {
             kind: ResultKind::NodeRows,
             is_status: false,
             reads_last_known: false,
+            is_stored: false,
             kept_under: None,
             if_view: None,
         }

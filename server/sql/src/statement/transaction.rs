@@ -1,6 +1,6 @@
 //! Transaction statements. Only `START TRANSACTION WITH CONSISTENT SNAPSHOT` affects what a session reads.
 //!
-//! No change can be rolled back. So `UPDATE` is refused where a client expects that it can, and any other change commits
+//! No change can be rolled back. So a write of rows is refused where a client expects that it can, and any other change commits
 //! the transaction, as MySQL's DDL does.
 
 use sqlparser::tokenizer::Token;
@@ -51,6 +51,11 @@ pub fn check(prepared: &Prepared, session: &SqlSession, keeps_session: bool) -> 
     if has(session, READ_ONLY, "1") || has(session, "tx_read_only", "1") {
         let why = "this statement makes changes and cannot run in a read-only session or request \
                    (transaction_read_only); run it in a new `unum sql` session, or with HTTP POST";
+        return Err(Error::ReadsOnly(why.into()));
+    }
+    if matches!(command, Command::Write(_)) && expects_rollback(session) {
+        let why = "a write commits at once and ROLLBACK cannot undo it, so it cannot run in a transaction or with \
+                   autocommit off; run COMMIT and turn autocommit on (in SQLAlchemy, isolation_level=\"AUTOCOMMIT\")";
         return Err(Error::ReadsOnly(why.into()));
     }
     let is_update = matches!(command, Command::Configure(one) if matches!(one.what, ConfigOperation::Update { .. }));

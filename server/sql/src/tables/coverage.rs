@@ -112,7 +112,7 @@ impl ReadContext {
                     nodes.extend(pushed.iter().flat_map(|table| table.snapshots.keys()));
                 }
             },
-            Some(Source::View(_) | Source::History(_)) | None => {}
+            Some(Source::Target(_) | Source::View(_) | Source::History(_)) | None => {}
         }
 
         if let Some(collector) = self.collector_of(schema, name) {

@@ -19,7 +19,7 @@ impl ReadContext {
             let table = match self.source(schema, name)? {
                 Source::Cluster(table) => table,
                 Source::View(_) => continue,
-                Source::Local(_) | Source::System(_) | Source::History(_) => return None,
+                Source::Local(_) | Source::Target(_) | Source::System(_) | Source::History(_) => return None,
             };
             // Return `None` if the plan reads `collected_at` or `received_at`, because they advance even while the rows
             // are unchanged.

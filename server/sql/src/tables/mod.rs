@@ -4,6 +4,7 @@
 //!   can be large are also listed in `streamed`.
 //! - For each pushed table `T`: `T` has the local replica's own rows, and `cluster_T` has the rows of all nodes
 //!   that run. `last_known.T` has those of the others too.
+//! - Operator tables, under their own names. Within a write, `target` has the rows that it may change.
 //! - [`information_schema`]: MySQL-compatible metadata tables and Unum's own.
 //! - [`mysql_user`]: the only table in the `mysql` schema.
 //! - `inspection`: rules and findings.
@@ -36,6 +37,7 @@ pub mod scan;
 pub(crate) mod scope;
 pub(crate) mod stored_views;
 mod system_scan;
+pub(crate) mod target;
 pub mod tracking;
 mod truncation;
 pub mod unum;

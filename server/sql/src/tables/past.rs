@@ -126,7 +126,7 @@ impl ReadContext {
             Source::History(table) => return Some(Arc::clone(table)),
             Source::Cluster(table) => (table, None),
             Source::Local(table) => (table, Some(&self.own)),
-            Source::System(_) | Source::View(_) => return None,
+            Source::System(_) | Source::Target(_) | Source::View(_) => return None,
         };
         Some(Arc::new(HistoryTable::at_sample(table, self.reader.past.as_of?, node.cloned())))
     }

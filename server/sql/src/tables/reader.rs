@@ -11,6 +11,7 @@ use unum_proto::stored::TableReference;
 
 use super::information_schema::pushed_audit_log::writes_audit_entries;
 use super::past::Past;
+use super::target::Target;
 use crate::analysis::RuleContext;
 
 /// The session's active roles.
@@ -35,6 +36,8 @@ pub struct Reader {
     pub(super) past: Past,
     /// The rows that tables have, unless the session decides.
     pub(super) rows: Option<Rows>,
+    /// The rows that the statement may change, if it is a write.
+    pub(super) target: Option<Arc<Target>>,
     /// The value of `NOW()`, if it is not the current time.
     pub(crate) now_us: Option<i64>,
     /// The rule that is being evaluated.
@@ -52,6 +55,7 @@ impl Reader {
             frozen: Vec::new(),
             past: Past::default(),
             rows: None,
+            target: None,
             now_us: None,
             rule: None,
         }

@@ -86,11 +86,13 @@ impl ViewTable {
         let mut name = Name { schema, table, rows, pushed: None, node_columns: [None; 3] };
         let mut count = None;
         match source {
+            Source::Cluster(table) if table.is_operator_table() => count = Some(table.rows()),
             Source::Cluster(table) => {
                 name.pushed = Some(table.schema.name.clone());
                 name.node_columns = columnar::node_positions(&table.schema);
                 count = view.reader.past.as_of.is_none().then(|| chunks::rows(&view.state, table, rows));
             }
+            Source::Target(target) => count = Some(target.len()),
             Source::System(table) if nodes::is(table) => name.node_columns = nodes::NODE_COLUMNS.map(Some),
             Source::System(_) | Source::Local(_) | Source::View(_) | Source::History(_) => {}
         }
@@ -253,6 +255,10 @@ impl TableScan {
         let all = match source {
             Source::Local(table) => columnar::local_batch(table, &view.own),
             Source::Cluster(table) => return Ok(self.read_cluster(&view.state, table)),
+            Source::Target(target) => {
+                let columns = self.read.iter().map(|position| target.column(*position)).collect();
+                return Ok(Box::new(std::iter::once(self.batch(columns, target.len()))));
+            }
             Source::System(_) | Source::View(_) | Source::History(_) => {
                 return internal_err!("{} has no pushed rows", self.name.table);
             }

@@ -13,7 +13,7 @@ use unum_proto::schemas::collectors::RUNS;
 use super::read_context::{ReadContext, Reads, Source, SystemTable};
 use super::reader::Reader;
 use super::unum::config::changes;
-use super::{collectors, rollouts};
+use super::{collectors, rollouts, target};
 
 impl SystemTable {
     /// The table name used for privilege checks. Returns `None` for metadata and session tables, which any user may
@@ -73,7 +73,7 @@ impl ReadContext {
         let table = match source {
             Source::Local(table) | Source::Cluster(table) => table,
             Source::History(table) => return table.visible.clone(),
-            Source::System(_) | Source::View(_) => return None,
+            Source::System(_) | Source::Target(_) | Source::View(_) => return None,
         };
         let name = table.schema.name.as_str();
         if self.rights().seen(name) != TableVisibility::Columns {
@@ -92,7 +92,7 @@ impl ReadContext {
 
     /// All pushed tables that the reader may see.
     pub(crate) fn tables(&self) -> impl Iterator<Item = (&TableName, &Table)> {
-        self.state.tables.keys().filter_map(|name| Some((name, self.table(name)?)))
+        self.pushed_names().filter_map(|name| Some((name, self.table(name)?)))
     }
 
     /// Whether the reader may see the settings of `node` in a configuration system table.
@@ -121,6 +121,8 @@ impl ReadContext {
             Some(table) => table.granted_as(),
             // A view needs no check here, because the tables that it reads are checked when it is expanded.
             None if self.stored_view(schema, name).is_some() => None,
+            // Only a write has this table, and `WRITE` includes reading.
+            None if name == target::NAME => None,
             // A function call is checked when it is resolved.
             None if schema == HISTORY && self.is_call(name) => None,
             None if matches!(schema, DEFAULT_SCHEMA | HISTORY | LAST_KNOWN) => {

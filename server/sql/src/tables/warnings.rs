@@ -141,7 +141,7 @@ impl ReadContext {
                 Reads::Nodes => node.status_of(None),
                 Reads::Pushed(name) => node.status_of(Some(name)),
             },
-            Some(Source::Local(_) | Source::View(_) | Source::History(_)) | None => node.status,
+            Some(Source::Local(_) | Source::View(_) | Source::History(_) | Source::Target(_)) | None => node.status,
         };
         tables.iter().map(status).find(|status| *status != NodeStatus::Up).unwrap_or(node.status)
     }

@@ -148,8 +148,8 @@ async fn unsupported_uses_are_refused_instead_of_reading_the_present() {
         ("SELECT * FROM changes('jobs', 1, 2) c AS OF SAMPLE 1", "must follow a table name"),
         ("SELECT * FROM nodes FOR SYSTEM_TIME AS OF '2026-01-01'", "syntax error"),
         ("SELECT * FROM nodes AS OF '2026-01-01'", "syntax error"),
-        ("SET @n = (SELECT COUNT(*) FROM nodes AS OF SAMPLE 1)", "only in SELECT, EXPLAIN and views"),
-        ("SHOW TABLES WHERE EXISTS (SELECT 1 FROM nodes AS OF SAMPLE 1)", "only in SELECT, EXPLAIN and views"),
+        ("SET @n = (SELECT COUNT(*) FROM nodes AS OF SAMPLE 1)", "only in SELECT, EXPLAIN, INSERT"),
+        ("SHOW TABLES WHERE EXISTS (SELECT 1 FROM nodes AS OF SAMPLE 1)", "only in SELECT, EXPLAIN, INSERT"),
     ] {
         replica.fails(sql, expected).await;
     }

@@ -1,7 +1,5 @@
 //! The workload report over a range that is long enough for preselection and slices.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use serde_json::{Value as Json, json};
 use tokio::sync::Mutex;
@@ -51,7 +49,7 @@ impl Sql for Server<'_> {
         let mut records = Vec::new();
         for batch in answer.unwrap().batches {
             let header = ResultHeader { revision: 0, replica: 1_u64.into(), nodes_up: 0, nodes_total: 0 };
-            let footer = ResultFooter { rows: 0, elapsed: Duration::ZERO, warnings: Vec::new(), session: None };
+            let footer = ResultFooter::default();
             let result = QueryResult::from_batch(header, footer, batch);
             for row in result.rows() {
                 let names = result.schema.fields().iter().map(|field| field.name());

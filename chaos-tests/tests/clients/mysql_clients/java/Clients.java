@@ -115,6 +115,33 @@ public class Clients {
         check("is valid", connection.isValid(5), true);
     }
 
+    static void write(Connection connection) throws SQLException {
+        Timestamp since = Timestamp.valueOf("2024-02-29 23:59:59.5");
+        try (Statement statement = connection.createStatement()) {
+            statement.executeUpdate("CREATE TABLE drains (id INT PRIMARY KEY, reason TEXT, since DATETIME(6))");
+            try (PreparedStatement insert = connection.prepareStatement("INSERT INTO drains VALUES (?, ?, ?)")) {
+                for (int id = 1; id <= 2; id++) {
+                    insert.setInt(1, id);
+                    insert.setString(2, "it's ä");
+                    insert.setTimestamp(3, since);
+                    insert.addBatch();
+                }
+                check("a batch", Arrays.toString(insert.executeBatch()), "[1, 1]");
+                insert.setInt(1, 1);
+                check("a duplicate", error(insert::executeUpdate), 1062);
+            }
+            // JDBC counts the rows that match.
+            check("updated", statement.executeUpdate("UPDATE drains SET id = id"), 2);
+            check("deleted", statement.executeUpdate("DELETE FROM drains WHERE id = 1"), 1);
+            try (ResultSet rows = statement.executeQuery("SELECT * FROM drains")) {
+                rows.next();
+                check("the row", rows.getInt(1) + rows.getString(2) + rows.getTimestamp(3), "2it's ä" + since);
+            }
+            check("a key", count(connection.getMetaData().getPrimaryKeys("unum", null, "drains")), 1);
+            statement.executeUpdate("DROP TABLE drains");
+        }
+    }
+
     /** Java believes what is in a store of its own. */
     static Path trusted(String authority) throws Exception {
         KeyStore store = KeyStore.getInstance("PKCS12");
@@ -195,6 +222,7 @@ public class Clients {
             if (how.containsKey("useCursorFetch")) how.put("defaultFetchSize", "1000");
             try (Connection connection = DriverManager.getConnection(url, how)) {
                 ask(connection);
+                write(connection);
                 if (args.length > 2) {
                     how.put("password", "wrong");
                     check("a wrong password", error(() -> DriverManager.getConnection(url, how)), 1045);

@@ -91,8 +91,8 @@ pub(crate) struct BenchArgs {
     /// unum_bench, and opens --clients connections without TLS.
     #[arg(long, value_name = "URL")]
     pub(super) postgres: Option<String>,
-    /// Run the baseline against this etcd member instead of Unum (point-select, key-value, scan, push, mixed). Writes
-    /// one value of --row-bytes per node under the prefix unum_bench/, without TLS.
+    /// Run the baseline against this etcd member instead of Unum (point-select, key-value, scan, push, mixed, write).
+    /// Writes one value per node under the prefix unum_bench/, without TLS.
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["postgres", "protocol", "replica", "tables"])]
     pub(super) etcd: Option<String>,
     /// Number of endpoints that accept requests but never respond (fanout).
@@ -142,6 +142,8 @@ pub(super) enum Work {
     Push,
     /// Run pushes at --rate and point selects at --select-rate concurrently.
     Mixed,
+    /// Update one row of the operator table bench_shards, which gets --nodes rows. Fails if a client never succeeds.
+    Write,
     /// Baseline without Unum: query --nodes in-process gRPC endpoints in parallel for one row each.
     Fanout,
     /// Save the tables of one real node after each of its pushes, for fleet. The file contains the node's data.
@@ -184,6 +186,7 @@ impl Work {
             Self::Join => "join",
             Self::Push => "push",
             Self::Mixed => "mixed",
+            Self::Write => "write",
             Self::Fanout => "fanout",
             Self::Record => "record",
             Self::Fleet => "fleet",

@@ -48,6 +48,38 @@ struct PutRequest {
     value: String,
 }
 
+#[derive(Message)]
+struct TxnRequest {
+    #[prost(message, repeated, tag = "1")]
+    compare: Vec<Compare>,
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
+}
+
+/// Compares a key's version with 0.
+#[derive(Message)]
+struct Compare {
+    #[prost(int32, tag = "1")]
+    result: i32,
+    #[prost(string, tag = "3")]
+    key: String,
+}
+
+/// `Compare.CompareResult.GREATER`.
+const GREATER: i32 = 1;
+
+#[derive(Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "2")]
+    request_put: Option<PutRequest>,
+}
+
+#[derive(Message)]
+struct TxnResponse {
+    #[prost(bool, tag = "2")]
+    succeeded: bool,
+}
+
 /// An etcd client. Clones share a connection.
 #[derive(Debug, Clone)]
 pub(super) struct Etcd {
@@ -58,6 +90,11 @@ pub(super) struct Etcd {
 
 fn failed(why: impl std::fmt::Display) -> Error {
     Error::Refused(format!("etcd: {why}"))
+}
+
+async fn in_time<R>(timeout: Duration, call: impl Future<Output = Result<R, Error>>) -> Result<R, Error> {
+    let late = |_| failed(format_args!("no answer within {}", humantime::format_duration(timeout)));
+    tokio::time::timeout(timeout, call).await.map_err(late)?
 }
 
 impl Etcd {
@@ -81,9 +118,19 @@ impl Etcd {
     }
 
     pub(super) async fn put(&mut self, id: &str, value: &str) -> Result<(), Error> {
-        let (request, timeout) = (PutRequest { key: format!("{PREFIX}{id}"), value: value.to_owned() }, self.timeout);
-        let late = |_| failed(format_args!("no answer within {}", humantime::format_duration(timeout)));
-        tokio::time::timeout(timeout, self.call("/etcdserverpb.KV/Put", request)).await.map_err(late)?
+        let request = PutRequest { key: format!("{PREFIX}{id}"), value: value.to_owned() };
+        in_time(self.timeout, self.call("/etcdserverpb.KV/Put", request)).await
+    }
+
+    /// Sets a key in a transaction if it exists. Returns whether it does.
+    pub(super) async fn update(&mut self, id: &str, value: &str) -> Result<bool, Error> {
+        let key = format!("{PREFIX}{id}");
+        let request = TxnRequest {
+            compare: vec![Compare { result: GREATER, key: key.clone() }],
+            success: vec![RequestOp { request_put: Some(PutRequest { key, value: value.to_owned() }) }],
+        };
+        let response: TxnResponse = in_time(self.timeout, self.call("/etcdserverpb.KV/Txn", request)).await?;
+        Ok(response.succeeded)
     }
 
     async fn call<Q, R>(&mut self, path: &'static str, request: Q) -> Result<R, Error>

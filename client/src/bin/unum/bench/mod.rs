@@ -15,6 +15,7 @@ mod report;
 mod server_metrics;
 mod swarm;
 mod work;
+mod write;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +40,7 @@ const NODES_PER_CLIENT: u32 = 256;
 
 pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error> {
     if args.protocol != Protocol::Grpc {
-        if matches!(args.work, Work::Push | Work::Fanout | Work::Record | Work::Fleet | Work::Swarm) {
+        if matches!(args.work, Work::Push | Work::Write | Work::Fanout | Work::Record | Work::Fleet | Work::Swarm) {
             return Err(Error::Refused(format!(
                 "--protocol does not apply to the {} workload; omit it",
                 args.work.name()
@@ -51,7 +52,8 @@ pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error>
             return Err(Error::Refused(why.to_owned()));
         }
     }
-    let suits_etcd = matches!(args.work, Work::PointSelect | Work::KeyValue | Work::Scan | Work::Push | Work::Mixed);
+    let suits_etcd =
+        matches!(args.work, Work::PointSelect | Work::KeyValue | Work::Scan | Work::Push | Work::Mixed | Work::Write);
     if args.etcd.is_some() && !suits_etcd {
         return Err(Error::Refused(format!("--etcd does not apply to the {} workload; omit it", args.work.name())));
     }
@@ -63,6 +65,7 @@ pub(crate) async fn run(args: BenchArgs, program: &Program) -> Result<(), Error>
         }
         Work::Fleet => fleet::run(&args, clients(&args).await?).await?,
         Work::Swarm => vec![swarm::run(&args, &clients(&args).await?, program).await?],
+        Work::Write => vec![write::run(&args, &clients(&args).await?).await?],
         _ => run_synthetic(&args, program).await?,
     };
     crate::print(&args.format.render(&reports))?;

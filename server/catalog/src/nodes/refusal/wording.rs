@@ -36,6 +36,9 @@ pub(crate) fn template(code: RefusalCode) -> &'static str {
             "table {table} accepts only the current results of the collector with that name"
         }
         RefusalCode::TableReserved => "table {table} is reserved for other node types; push under another table name",
+        RefusalCode::OperatorTable => {
+            "table {table} is an operator table, which only SQL writes; use `unum load`, or push under another table name"
+        }
         RefusalCode::UploadAbandoned => "the upload timed out after {a} parts; push the table again",
     }
 }

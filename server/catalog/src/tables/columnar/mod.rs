@@ -68,7 +68,7 @@ fn provenance(schema: &TableSchema) -> impl Iterator<Item = (&'static str, DataT
 
 /// Whether the catalog adds a column of this name to `cluster_T`.
 pub fn is_provenance(table: &Table, column: &str) -> bool {
-    provenance(&table.schema).any(|(name, ..)| name == column)
+    !table.is_operator_table() && provenance(&table.schema).any(|(name, ..)| name == column)
 }
 
 /// The positions in `cluster_T` of the node's type, ID and status. A table's own column can hide each.

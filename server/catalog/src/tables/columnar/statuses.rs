@@ -53,6 +53,9 @@ pub(super) struct Statuses {
 impl Statuses {
     pub(super) fn of<'a>(state: &State, table: &Table, nodes: impl Iterator<Item = &'a NodeKey>) -> Self {
         let (mut statuses, mut runs) = (Self::default(), Vec::new());
+        if table.is_operator_table() {
+            return statuses;
+        }
         for key in nodes {
             let node = state.nodes.get(key);
             let is_up = node.is_some_and(|node| node.status_of(Some(table.schema.name.as_str())) == NodeStatus::Up);

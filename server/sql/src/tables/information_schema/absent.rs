@@ -1,4 +1,4 @@
-//! Empty tables for MySQL features that Unum lacks: keys, views, triggers and procedures. Schema browsers query them.
+//! Empty tables for MySQL features that Unum lacks, such as triggers and procedures. Schema browsers query them.
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::DataType::{self, Int64, Text, Timestamp, UInt64};
@@ -98,26 +98,6 @@ pub static FILES: SystemTable = absent(
         ("DATA_FREE", Int64, AS_MYSQL),
         ("STATUS", Text, AS_MYSQL),
         ("EXTRA", Text, AS_MYSQL),
-    ],
-);
-
-/// Key columns; always empty.
-pub static KEY_COLUMN_USAGE: SystemTable = absent(
-    "key_column_usage",
-    "Key columns; always empty",
-    &[
-        ("CONSTRAINT_CATALOG", Text, AS_MYSQL),
-        ("CONSTRAINT_SCHEMA", Text, AS_MYSQL),
-        ("CONSTRAINT_NAME", Text, AS_MYSQL),
-        ("TABLE_CATALOG", Text, AS_MYSQL),
-        ("TABLE_SCHEMA", Text, AS_MYSQL),
-        ("TABLE_NAME", Text, AS_MYSQL),
-        ("COLUMN_NAME", Text, AS_MYSQL),
-        ("ORDINAL_POSITION", Int64, AS_MYSQL),
-        ("POSITION_IN_UNIQUE_CONSTRAINT", Int64, AS_MYSQL),
-        ("REFERENCED_TABLE_SCHEMA", Text, AS_MYSQL),
-        ("REFERENCED_TABLE_NAME", Text, AS_MYSQL),
-        ("REFERENCED_COLUMN_NAME", Text, AS_MYSQL),
     ],
 );
 
@@ -265,47 +245,6 @@ pub static SCHEMA_PRIVILEGES: SystemTable = absent(
         ("TABLE_SCHEMA", Text, AS_MYSQL),
         ("PRIVILEGE_TYPE", Text, AS_MYSQL),
         ("IS_GRANTABLE", Text, AS_MYSQL),
-    ],
-);
-
-/// Indexes; always empty.
-pub static STATISTICS: SystemTable = absent(
-    "statistics",
-    "Indexes; always empty",
-    &[
-        ("TABLE_CATALOG", Text, AS_MYSQL),
-        ("TABLE_SCHEMA", Text, AS_MYSQL),
-        ("TABLE_NAME", Text, AS_MYSQL),
-        ("NON_UNIQUE", Int64, AS_MYSQL),
-        ("INDEX_SCHEMA", Text, AS_MYSQL),
-        ("INDEX_NAME", Text, AS_MYSQL),
-        ("SEQ_IN_INDEX", UInt64, AS_MYSQL),
-        ("COLUMN_NAME", Text, AS_MYSQL),
-        ("COLLATION", Text, AS_MYSQL),
-        ("CARDINALITY", Int64, AS_MYSQL),
-        ("SUB_PART", Int64, AS_MYSQL),
-        ("PACKED", Text, AS_MYSQL),
-        ("NULLABLE", Text, AS_MYSQL),
-        ("INDEX_TYPE", Text, AS_MYSQL),
-        ("COMMENT", Text, AS_MYSQL),
-        ("INDEX_COMMENT", Text, AS_MYSQL),
-        ("IS_VISIBLE", Text, AS_MYSQL),
-        ("EXPRESSION", Text, AS_MYSQL),
-    ],
-);
-
-/// Table constraints; always empty.
-pub static TABLE_CONSTRAINTS: SystemTable = absent(
-    "table_constraints",
-    "Table constraints; always empty",
-    &[
-        ("CONSTRAINT_CATALOG", Text, AS_MYSQL),
-        ("CONSTRAINT_SCHEMA", Text, AS_MYSQL),
-        ("CONSTRAINT_NAME", Text, AS_MYSQL),
-        ("TABLE_SCHEMA", Text, AS_MYSQL),
-        ("TABLE_NAME", Text, AS_MYSQL),
-        ("CONSTRAINT_TYPE", Text, AS_MYSQL),
-        ("ENFORCED", Text, AS_MYSQL),
     ],
 );
 

@@ -6,6 +6,7 @@ use datafusion::arrow::datatypes::Field;
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::{stored, typed_rows};
 
+use super::operator_tables;
 use crate::statement::view::quoted_name;
 use crate::tables::read_context::{Listed, ReadContext, Reads, RowIter, SystemTable, column_type, shown};
 
@@ -46,8 +47,11 @@ fn statement(view: &ReadContext, table: &Listed<'_>) -> String {
     if let Some(definition) = table.definition() {
         return create_view(&table.name, definition);
     }
-    let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
     let fields = table.arrow_schema();
+    if let Some(definition) = table.operator_table(view) {
+        return operator_tables::create_statement(&table.name, definition, |column| fields.index_of(column).is_ok());
+    }
+    let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
     let column = |field: &Arc<Field>| {
         let comment = Some(table.comment_of(view, field)).filter(|comment| !comment.is_empty());
         let comment = comment.map_or_else(String::new, |comment| format!(" COMMENT {}", quoted(comment)));

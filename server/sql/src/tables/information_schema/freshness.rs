@@ -95,7 +95,7 @@ fn required<'a>(columns: Columns, equalities: &'a Equalities, name: &str) -> Opt
 /// The tables that the reader may see and the query may select. A column grant suffices, as it does for provenance.
 fn selected<'a>(view: &'a ReadContext, columns: Columns, equalities: &Equalities) -> Vec<&'a Table> {
     let allows = |column: &str, value: &str| required(columns, equalities, column).is_none_or(|text| text == value);
-    let names = view.state.tables.keys().filter(|name| allows("table_name", name.as_str()));
+    let names = view.pushed_names().filter(|name| allows("table_name", name.as_str()));
     names.filter_map(|name| view.table_or_columns(name)).filter(|table| allows("kind", kind(view, table))).collect()
 }
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use unum_catalog::access::{Account, BUILT_IN, Privilege, Scope};
+use unum_catalog::access::{Account, BUILT_IN, Privilege, Scope, Tables};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
-use unum_proto::model::{ROOT, Row, UserName};
+use unum_proto::model::{CLUSTER_PREFIX, ROOT, Row, UserName};
 use unum_proto::typed_rows;
 
 use crate::statement::view::quoted_name;
@@ -47,14 +47,14 @@ pub(super) fn shown(view: &ReadContext) -> impl Iterator<Item = (&UserName, &Acc
 fn rows(view: &ReadContext) -> Vec<Row> {
     let mut rows = Vec::new();
     for role in &BUILT_IN {
-        rows.extend((role.privileges)().iter().map(|privilege| of_privilege(role.name, privilege)));
+        rows.extend((role.privileges)().iter().map(|privilege| of_privilege(view, role.name, privilege)));
     }
     for (name, account) in shown(view) {
         let name = name.as_str();
         if account.privileges.is_empty() && account.roles.is_empty() {
             rows.push(row(name, "USAGE", Some("*".to_owned()), false, grant("USAGE ON *", name)));
         }
-        rows.extend(account.privileges.iter().map(|privilege| of_privilege(name, privilege)));
+        rows.extend(account.privileges.iter().map(|privilege| of_privilege(view, name, privilege)));
         let of_role = |role: &UserName| row(name, role.as_str(), None, true, grant(quoted(role.as_str()), name));
         rows.extend(account.roles.iter().map(of_role));
     }
@@ -67,13 +67,21 @@ fn rows(view: &ReadContext) -> Vec<Row> {
     rows
 }
 
-fn of_privilege(grantee: &str, privilege: &Privilege) -> Row {
-    let on = Some(privilege.object()).filter(|on| !on.is_empty());
+fn of_privilege(view: &ReadContext, grantee: &str, privilege: &Privilege) -> Row {
+    let shown = |text: String| match privilege {
+        Privilege::Select(Tables::Named(table) | Tables::Column(table, _))
+            if view.state.operator_table(table).is_some() =>
+        {
+            text.replace(&format!("{CLUSTER_PREFIX}{table}"), table.as_str())
+        }
+        _ => text,
+    };
+    let on = Some(shown(privilege.object())).filter(|on| !on.is_empty());
     // `Privilege`'s own text is unquoted, and cannot change because it appears in stored refusals.
     let what = match privilege {
         Privilege::Config(Scope::Type(name)) => format!("CONFIG ON TYPE {}", quoted(name.as_str())),
         Privilege::Push(Scope::Type(name)) => format!("PUSH AS TYPE {}", quoted(name.as_str())),
-        _ => privilege.to_string(),
+        _ => shown(privilege.to_string()),
     };
     row(grantee, privilege.name(), on, false, grant(what, grantee))
 }

@@ -17,6 +17,7 @@ mod freshness;
 pub mod grants;
 pub(super) mod history;
 pub mod keywords;
+pub(crate) mod operator_tables;
 mod pace;
 pub mod privileges;
 pub mod processlist;
@@ -73,15 +74,15 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::small(&absent::COLUMN_PRIVILEGES),
     Entry::small(&absent::EVENTS),
     Entry::small(&absent::FILES),
-    Entry::small(&absent::KEY_COLUMN_USAGE),
+    Entry::small(&operator_tables::KEY_COLUMN_USAGE),
     Entry::small(&absent::PARAMETERS),
     Entry::small(&absent::PARTITIONS),
     Entry::small(&absent::PLUGINS),
     Entry::small(&absent::REFERENTIAL_CONSTRAINTS),
     Entry::small(&absent::ROUTINES),
     Entry::small(&absent::SCHEMA_PRIVILEGES),
-    Entry::small(&absent::STATISTICS),
-    Entry::small(&absent::TABLE_CONSTRAINTS),
+    Entry::small(&operator_tables::STATISTICS),
+    Entry::small(&operator_tables::TABLE_CONSTRAINTS),
     Entry::small(&absent::TABLE_PRIVILEGES),
     Entry::small(&absent::TRIGGERS),
     Entry::small(&absent::USER_PRIVILEGES),

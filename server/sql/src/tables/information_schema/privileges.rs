@@ -1,6 +1,6 @@
 //! `information_schema.privileges`: the privileges that can be granted.
 
-use unum_catalog::access::KINDS;
+use unum_catalog::access::{KINDS, WRITE};
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::model::Row;
 use unum_proto::typed_rows;
@@ -26,5 +26,5 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 fn rows(_: &ReadContext) -> Vec<Row> {
-    KINDS.iter().map(|(name, on, about)| row(name, on, about)).collect()
+    KINDS.iter().chain([&WRITE]).map(|(name, on, about)| row(name, on, about)).collect()
 }

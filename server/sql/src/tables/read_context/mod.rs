@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use unum_catalog::tables::columnar;
-use unum_catalog::tables::columnar::{Rows, chunks};
+use unum_catalog::tables::columnar::chunks;
 use unum_catalog::{Hashed, State, Table};
 use unum_dialect::syntax::names::{
     ALL_SCHEMAS, DEFAULT_SCHEMA, HISTORY, LAST_KNOWN, listed_name, system_schema, table_of_all_nodes,
 };
-use unum_dialect::variables::Context;
+use unum_dialect::variables::{Context, SQL_SELECT_LIMIT};
 use unum_proto::model::{CLUSTER_PREFIX, NodeKey, QueryId, SqlSession, TableName};
 use unum_proto::stored;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -26,6 +26,7 @@ pub use self::system_table::{Columns, Reads, RowIter, SystemTable};
 pub(crate) use self::view_columns::stored_type;
 pub use super::coverage::Coverage;
 use super::reader::Reader;
+use super::target::{self, Target};
 use super::unum::nodes;
 use crate::Application;
 use crate::Limits;
@@ -58,7 +59,9 @@ pub struct ReadContext {
 pub(crate) enum Source<'a> {
     System(&'static SystemTable),
     Local(&'a Table),
+    /// A pushed table with the rows of all nodes, or an operator table.
     Cluster(&'a Table),
+    Target(&'a Target),
     View(&'a Hashed<stored::View>),
     History(Arc<HistoryTable>),
 }
@@ -69,7 +72,9 @@ impl Source<'_> {
         match self {
             Source::System(table) => table.schema(),
             Source::Local(table) => columnar::local_schema(table),
+            Source::Cluster(table) if table.is_operator_table() => columnar::local_schema(table),
             Source::Cluster(table) => columnar::cluster_schema(table),
+            Source::Target(target) => target.columns(),
             Source::View(definition) => view_columns::columns(definition),
             Source::History(table) => Arc::clone(&table.schema),
         }
@@ -110,22 +115,25 @@ impl Listed<'_> {
         }
     }
 
+    /// Its definition, if it is an operator table.
+    pub(crate) fn operator_table<'a>(&self, view: &'a ReadContext) -> Option<&'a stored::OperatorTable> {
+        let Source::Cluster(table) = self.source else { return None };
+        view.state.operator_table(&table.schema.name)
+    }
+
     /// The row count, if it is known without a scan.
     pub(crate) fn rows(&self, view: &ReadContext) -> Option<u64> {
         match self.source {
-            Source::System(_) | Source::View(_) | Source::History(_) => None,
+            Source::System(_) | Source::Target(_) | Source::View(_) | Source::History(_) => None,
             Source::Local(table) => Some(table.held_by(&view.own).rows),
-            Source::Cluster(table) => Some(match view.rows_in(self.schema) {
-                Rows::Running => chunks::rows(&view.state, table, Rows::Running) as u64,
-                Rows::LastKnown => table.rows() as u64,
-            }),
+            Source::Cluster(table) => Some(chunks::rows(&view.state, table, view.rows_in(self.schema)) as u64),
         }
     }
 
     /// The description of one of its columns.
     pub(crate) fn comment_of<'a>(&self, view: &ReadContext, field: &'a Field) -> &'a str {
         let built_in = match self.source {
-            Source::System(_) | Source::View(_) | Source::History(_) => None,
+            Source::System(_) | Source::Target(_) | Source::View(_) | Source::History(_) => None,
             Source::Local(table) | Source::Cluster(table) => {
                 let is_pushed = table.schema.position(field.name()).is_some();
                 view.live.built_in_comment(table.schema.name.as_str(), field.name()).filter(|_| is_pushed)
@@ -139,14 +147,14 @@ impl Listed<'_> {
         match self.source {
             // The size would leak information about hidden columns.
             Source::Cluster(table) if self.positions.is_none() => Some(table.bytes()),
-            Source::System(_) | Source::Local(_) | Source::Cluster(_) | Source::View(_) | Source::History(_) => None,
+            _ => None,
         }
     }
 
     /// When the leader received the newest rows. Pushes of unchanged rows do not count.
     pub(crate) fn received_at_us(&self, own: &NodeKey) -> Option<i64> {
         match self.source {
-            Source::System(_) | Source::View(_) | Source::History(_) => None,
+            Source::System(_) | Source::Target(_) | Source::View(_) | Source::History(_) => None,
             Source::Local(table) => table.snapshots.get(own).map(|snapshot| snapshot.received_at_us),
             Source::Cluster(table) => table.snapshots.values().map(|snapshot| snapshot.received_at_us).max(),
         }
@@ -160,6 +168,7 @@ impl ReadContext {
         reader.rows = self.reader.rows;
         reader.now_us = self.reader.now_us;
         reader.rule.clone_from(&self.reader.rule);
+        reader.target.clone_from(&self.reader.target);
         Self {
             state,
             own: self.own.clone(),
@@ -169,6 +178,14 @@ impl ReadContext {
             reader,
             ..*self
         }
+    }
+
+    /// The context of a query that evaluates a write. It has all its rows, whatever the session's limit is.
+    pub(crate) fn for_write(&self, target: Option<Target>) -> Self {
+        let mut view = self.with(Arc::clone(&self.state), Reader::new(self.rights().clone()));
+        view.reader.target = target.map(Arc::new);
+        view.session.variables.remove(SQL_SELECT_LIMIT);
+        view
     }
 
     /// The context for evaluating the statement's variables and session functions.
@@ -186,7 +203,10 @@ impl ReadContext {
             source: Source::System(table),
             positions: None,
         });
-        let pushed = self.state.tables.keys().filter_map(|name| Some((name, self.table_or_columns(name)?)));
+        let operator = self.state.operator_tables().filter_map(|(name, definition)| {
+            Some(self.listed(name.to_string(), &definition.comment, Source::Cluster(self.table_or_columns(name)?)))
+        });
+        let pushed = self.pushed_names().filter_map(|name| Some((name, self.table_or_columns(name)?)));
         let pushed = pushed.flat_map(|(name, table)| {
             let cluster = listed_name(&format!("{CLUSTER_PREFIX}{name}")).to_owned();
             [
@@ -200,12 +220,17 @@ impl ReadContext {
             let source = Source::History(self.history_table(name)?);
             Some(Listed { schema: HISTORY, ..self.listed(name.to_owned(), "Rows of all samples", source) })
         });
-        let pushed_names = self.state.tables.keys().map(TableName::as_str);
+        let pushed_names = self.pushed_names().map(TableName::as_str);
         let last_known = [nodes::TABLE.name].into_iter().chain(pushed_names).filter_map(|name| {
             let (comment, source) = ("Also has the nodes that no longer run", self.source(LAST_KNOWN, name)?);
             Some(Listed { schema: LAST_KNOWN, ..self.listed(name.to_owned(), comment, source) })
         });
-        system.chain(pushed).chain(views).chain(history).chain(last_known).collect()
+        system.chain(pushed).chain(operator).chain(views).chain(history).chain(last_known).collect()
+    }
+
+    /// The names of all pushed tables, whether or not the reader may see them.
+    pub(super) fn pushed_names(&self) -> impl Iterator<Item = &TableName> {
+        self.state.tables.iter().filter(|(_, table)| !table.is_operator_table()).map(|(name, _)| name)
     }
 
     fn listed<'a>(&'a self, name: String, comment: &str, source: Source<'a>) -> Listed<'a> {
@@ -250,10 +275,14 @@ impl ReadContext {
         if let Some(definition) = self.stored_view(schema, name) {
             return Some(Source::View(definition));
         }
-        let pushed = |name: &str| self.table_or_columns(&name.parse::<TableName>().ok()?);
+        if name == target::NAME {
+            return self.reader.target.as_deref().map(Source::Target);
+        }
+        let stored = |name: &str| self.table_or_columns(&name.parse::<TableName>().ok()?);
         match table_of_all_nodes(schema, name) {
-            Some(pushed_as) => pushed(pushed_as).map(Source::Cluster),
-            None if schema == DEFAULT_SCHEMA => pushed(name).map(Source::Local),
+            Some(pushed_as) => stored(pushed_as).filter(|table| !table.is_operator_table()).map(Source::Cluster),
+            None if schema == DEFAULT_SCHEMA => stored(name)
+                .map(|table| if table.is_operator_table() { Source::Cluster(table) } else { Source::Local(table) }),
             None => None,
         }
     }
@@ -266,9 +295,12 @@ impl ReadContext {
             // Plans that read history are not cached.
             Source::System(_) | Source::History(_) => None,
             Source::View(definition) => Some(definition.part().hash),
+            Source::Target(target) => Some(target.schema_hash()),
             // Users who see different columns must not share a plan.
             Source::Local(table) | Source::Cluster(table) => {
-                let (of_all, seen) = (table.schema.part().hash, self.positions(&source));
+                // An operator table can take the name and the columns of a dropped pushed one.
+                let of_all = table.schema.part().hash ^ u64::from(table.is_operator_table());
+                let seen = self.positions(&source);
                 let of_seen = |seen: Vec<usize>| {
                     let bytes: Vec<u8> = seen.into_iter().flat_map(usize::to_le_bytes).collect();
                     xxh3_64_with_seed(&bytes, of_all)

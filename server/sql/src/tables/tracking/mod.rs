@@ -99,7 +99,7 @@ pub(crate) fn record(view: &ReadContext, plan: &Plan, bound: &Arc<dyn ExecutionP
             }
             // The plan also lists the view's tables.
             Some(Source::View(_)) => {}
-            Some(Source::Local(_)) => inputs.has_untracked = true,
+            Some(Source::Local(_) | Source::Target(_)) => inputs.has_untracked = true,
             // A system table may filter its rows by the user's name.
             Some(Source::System(_) | Source::History(_)) | None => {
                 inputs.has_untracked = true;

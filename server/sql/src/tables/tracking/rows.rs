@@ -52,6 +52,7 @@ impl Side<'_> {
     fn presence(&self, key: &NodeKey) -> Option<(NodeStatus, u64)> {
         match self {
             Self::Nodes(state, _) => Some((state.nodes.get(key)?.status_of(None), 1)),
+            Self::Pushed(_, table) if table.is_operator_table() => Some((NodeStatus::Up, table.held_by(key).rows)),
             Self::Pushed(state, table) => {
                 let node = state.nodes.get(key).filter(|_| table.snapshots.contains_key(key))?;
                 Some((node.status_of(Some(table.schema.name.as_str())), table.held_by(key).rows))
@@ -98,6 +99,9 @@ impl<'a> ChangedRows<'a> {
     fn of_pushed(name: &TableName, reads_times: bool, nodes: Vec<&'a NodeKey>, states: [&'a State; 2]) -> Option<Self> {
         let old = states[0].tables.get(name)?;
         let new = states[1].tables.get(name)?;
+        if old.is_operator_table() != new.is_operator_table() {
+            return None;
+        }
         let mut keys = BTreeSet::from_iter(at_most(differences::snapshots(old, new)?)?);
         for key in nodes.into_iter().filter(|key| new.snapshots.contains_key(*key)) {
             let status = |state: &State| state.nodes.get(key).map(|node| node.status_of(Some(name.as_str())));
