@@ -159,7 +159,7 @@ pub const ALL: &[Scenario] = &[
     scenario(
         "operator-tables",
         "increments and compare-and-set on an operator table, with retries, under leader kills and partitions",
-        Rig { workload: Workload { writers: 2, readers: 2, watchers: 0, operators: 9, ..WORKLOAD }, ..HOSTS },
+        Rig { workload: Workload { writers: 2, readers: 2, watchers: 1, operators: 9, ..WORKLOAD }, ..HOSTS },
         &[
             step(Fault::Kill(Leader), 0),
             step(Fault::Kill(Leader), 2000),

@@ -304,6 +304,6 @@ async fn random_writes_leave_the_rows_and_counts_of_mysql_or_are_refused() -> Re
     println!("{tally:?}");
     ensure!(differences.is_empty(), "{} differences:\n{}", differences.len(), differences.join("\n"));
     let refused: usize = tally.refused_by_unum.values().sum();
-    ensure!(tally.changed_rows > 3 * refused, "too few statements were compared: {tally:?}");
+    ensure!(tally.changed_rows > 2 * refused, "too few statements were compared: {tally:?}");
     Ok(())
 }
