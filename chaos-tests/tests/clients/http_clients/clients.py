@@ -56,7 +56,7 @@ def description():
         assert response.status_code == 200, response.text
         told = doc["paths"]["/v1/query"]["post"]["responses"]["200"]["headers"]
         # What is known at the end only is there where the answer was ready at once.
-        later = {"Unum-Warnings"} | {name.strip().title() for name in response.headers.get("trailer", "").split(",")}
+        later = {"Unum-Warnings", "Unum-Affected-Rows"} | {name.strip().title() for name in response.headers.get("trailer", "").split(",")}
         assert set(told) - later <= {name.title() for name in response.headers}, response.headers
         schema("Answer").validate(response.json())
 

@@ -80,9 +80,7 @@ fn definition<'a>(view: &'a ReadContext, name: &TableName) -> Result<&'a Operato
             ))
         } else {
             match hints::names::unknown_table(view, DEFAULT_SCHEMA, name.as_str()) {
-                Error::Unknown(named, why) if !why.contains(IF_FOR_DATABASE) => {
-                    Error::Unknown(named, format!("{why}; {IF_FOR_DATABASE}"))
-                }
+                Error::Unknown(named, why) => Error::Unknown(named, format!("{why}; {IF_FOR_DATABASE}")),
                 other => other,
             }
         }
