@@ -21,6 +21,9 @@ pub const PROVENANCE_COLUMNS: [&str; 5] = ["node_type", "node_id", "collected_at
 /// The node type under which replicas publish themselves.
 pub const REPLICA_TYPE: &str = "unum";
 
+/// The ID of [`NodeKey::of_operator_tables`]. It is not a valid name, so no release has accepted a node with it.
+const OPERATOR_TABLES_ID: &str = "#operator_tables";
+
 macro_rules! text_newtype {
     ($(#[$doc:meta])* $name:ident($text:ty), $check:expr) => {
         $(#[$doc])*
@@ -67,7 +70,7 @@ impl<T> de::Visitor<'_> for NameVisitor<T> {
 text_newtype!(
     /// A node type or a node's id: `[a-z0-9_.-]{1,64}`.
     NodeName(ShortText),
-    node_name
+    |text| if text == OPERATOR_TABLES_ID { Ok(()) } else { node_name(text) }
 );
 text_newtype!(
     /// The name of a user: `[A-Za-z0-9_.-]{1,32}`.
@@ -226,6 +229,19 @@ impl NodeKey {
     /// Returns the key under which a replica publishes its own tables: `unum/unum_ID`.
     pub fn of_replica(replica: ReplicaId) -> Self {
         Self::parse(REPLICA_TYPE, &format!("{REPLICA_TYPE}_{replica}")).expect("a number makes a legal name")
+    }
+
+    /// Returns the key under which the rows of operator tables are stored. [`NodeKey::parse`] refuses it.
+    pub fn of_operator_tables() -> Self {
+        Self { node_type: NodeName(REPLICA_TYPE.into()), id: NodeName(OPERATOR_TABLES_ID.into()) }
+    }
+
+    /// Like [`NodeKey::parse`], for a stored record. It also accepts [`NodeKey::of_operator_tables`].
+    pub fn of_record(node_type: &str, id: &str) -> Result<Self, Invalid> {
+        match (node_type, id) {
+            (REPLICA_TYPE, OPERATOR_TABLES_ID) => Ok(Self::of_operator_tables()),
+            _ => Self::parse(node_type, id),
+        }
     }
 }
 

@@ -92,7 +92,7 @@ impl Rights {
                 self.of_scopes(|own| matches!(own, Privilege::Config(own) if own.includes(scope)))
             }
             Privilege::Push(scope) => self.of_scopes(|own| matches!(own, Privilege::Push(own) if own.includes(scope))),
-            // Whoever may drop a table may write it, but a write's conditions also read it.
+            // NODE_ADMIN can drop the table anyway. A write also needs SELECT, because its conditions read rows.
             Privilege::Write(table) if granted.privileges.contains(&Privilege::NodeAdmin) => {
                 self.seen(table.as_str()) == TableVisibility::All
             }

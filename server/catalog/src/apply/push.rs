@@ -139,7 +139,7 @@ impl State {
     fn early_outcome(&self, stamped: &StampedPush, known: Option<&Node>) -> Option<PushOutcome> {
         let push = &stamped.push;
         let key = &push.node.key;
-        if key == operator::owner() && self.apply_rules().has_operator_tables() {
+        if key == operator::owner() {
             return Some(PushOutcome::Refused { message: format!("the name {key} is reserved; choose another id") });
         }
         if let Some(message) = self.other_publisher(push) {

@@ -129,7 +129,7 @@ impl<K: TextName> NameCodec<K> for Text {
 impl TextName for NodeKey {
     fn parse_name(text: &str) -> Option<Self> {
         let (node_type, id) = text.split_once('/')?;
-        Self::parse(node_type, id).ok()
+        Self::of_record(node_type, id).ok()
     }
 }
 

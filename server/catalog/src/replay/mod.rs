@@ -133,8 +133,6 @@ since! {
         holds_fleets_of_findings,
         /// A new level's built-in rules replace those of the same name, unless a user has.
         revises_builtin_rules,
-        /// No node can push under the name that operator tables are stored under.
-        has_operator_tables,
     }
 }
 

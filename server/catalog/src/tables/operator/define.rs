@@ -65,9 +65,6 @@ impl Transition<'_> {
                 crate::TABLES_MAX
             ));
         }
-        if self.state.is_there(owner()) {
-            return Err(format!("operator tables need the name of node {0}; run DROP NODE '{0}'", owner()));
-        }
 
         let keys = TableKeys { key: definition.key.clone(), counters: Vec::new() };
         self.redefine(name, definition, &[])?;

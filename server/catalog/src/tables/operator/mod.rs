@@ -17,7 +17,7 @@ mod write;
 
 use std::sync::LazyLock;
 
-use unum_proto::model::{NodeKey, REPLICA_TYPE, TableName};
+use unum_proto::model::{NodeKey, TableName};
 use unum_proto::stored::OperatorTable;
 
 pub use self::define::TABLES_MAX;
@@ -38,8 +38,7 @@ record_map! {
 
 /// The name under which the rows of all operator tables are stored. No node can have it.
 pub fn owner() -> &'static NodeKey {
-    static OWNER: LazyLock<NodeKey> =
-        LazyLock::new(|| NodeKey::parse(REPLICA_TYPE, "operator_tables").expect("a valid name"));
+    static OWNER: LazyLock<NodeKey> = LazyLock::new(NodeKey::of_operator_tables);
     &OWNER
 }
 

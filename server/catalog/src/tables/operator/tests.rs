@@ -116,6 +116,11 @@ fn retry_gets_the_first_result_until_its_receipt_is_evicted() {
 }
 
 #[test]
+fn no_name_that_a_publisher_can_have_owns_operator_tables() {
+    assert!(NodeKey::parse(owner().node_type.as_str(), owner().id.as_str()).is_err());
+}
+
+#[test]
 fn commands_for_nodes_and_pushed_tables_leave_an_operator_table_alone() {
     let mut state = state();
     let first = write(&state, "t", &[], &rows([1]));
