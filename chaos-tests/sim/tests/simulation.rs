@@ -101,6 +101,12 @@ fn nodes_leave_a_replica_that_hangs_after_an_outage_in_time() {
 
 #[test]
 #[ignore = "area tier"]
+fn nodes_outlast_two_replicas_that_hang_in_turn() {
+    passes("sweep pursuit --first=1 --seeds=4");
+}
+
+#[test]
+#[ignore = "area tier"]
 fn a_clock_jump_neither_shortens_nor_pauses_a_bake() {
     passes("run bake");
 }

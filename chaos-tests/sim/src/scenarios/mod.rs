@@ -64,6 +64,7 @@ scenarios! {
     "isolation", timers::isolation, "A follower is cut off from the other replicas, and its nodes stay up";
     "hang", timers::hang, "A slow follower stops responding, and its nodes stay up";
     "relapse", timers::relapse, "A follower stops responding just after an outage, and its nodes stay up";
+    "pursuit", timers::pursuit, "Nodes leave a replica that hangs for one that hangs too, and stay up";
     "liveness", timers::liveness, "A silent node is stale after one TTL and down after three, or removed if ephemeral";
     "outage", timers::outage, "An outage of the cluster is not held against nodes, and old rows have a warning";
     "suspension", timers::suspension, "Nodes do not age while all replicas are suspended";

@@ -47,6 +47,21 @@ pub(super) async fn relapse(mut setup: Setup) -> anyhow::Result<()> {
     check_presence(&cluster, &apps)
 }
 
+pub(super) async fn pursuit(mut setup: Setup) -> anyhow::Result<()> {
+    let (mut cluster, follower, apps) = nodes_at_a_follower(&mut setup).await?;
+    let next = cluster.ids().into_iter().find(|id| *id != follower).context("no other replica")?;
+
+    // After a power cut, the nodes' connections hang although the replica is back.
+    cluster.replica(follower).host.power_off();
+    cluster.kill(follower, &mut setup.random);
+    sleep(3 * SECOND / 2).await;
+    cluster.launch(follower);
+    sleep(SECOND / 4).await;
+
+    pause(&cluster, &[next], 2 * TTL).await;
+    check_presence(&cluster, &apps)
+}
+
 /// Pauses replicas, and then gives them just enough time to reply.
 async fn pause(cluster: &Cluster, ids: &[u64], time: Duration) {
     let replicas = Vec::from_iter(ids.iter().filter_map(|id| cluster.process(*id)));

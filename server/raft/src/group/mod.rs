@@ -4,6 +4,7 @@ pub(crate) mod leadership;
 mod reads;
 mod start;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -295,6 +296,15 @@ impl Group {
         let is_alone = || metrics.membership_config.membership().voter_ids().eq([self.replica()]);
         metrics.state == ServerState::Leader
             && (acked.is_some_and(|acked| acked.elapsed() < self.quorum_within) || is_alone())
+    }
+
+    /// On the leader: the other members that have not acknowledged it within two election timeouts.
+    pub fn unresponsive_members(&self) -> BTreeSet<ReplicaId> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let others = metrics.heartbeat.iter().flatten().filter(|(id, _)| **id != metrics.id);
+        let late = others.filter(|(_, acked)| acked.as_ref().is_none_or(|acked| acked.elapsed() >= self.quorum_within));
+        late.map(|(id, _)| *id).collect()
     }
 
     /// Whether Raft answers within that time.

@@ -8,6 +8,8 @@
 //! Under overload, a node's TTL is multiplied by the highest pace since its last push. After an outage, the nodes that
 //! have yet to return do not age while many others are returning.
 //!
+//! When a replica stops responding, its nodes need time to notice and to move, however short their TTL is.
+//!
 //! If a successor waits when a TTL ends, only the lease lapses, and the node stays up a little longer.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,7 +23,7 @@ use tokio::time::Instant;
 use unum_catalog::{Hashed, LivenessChange, Node, NodeStatus, Proposal, State, TTLS_UNTIL_DOWN};
 use unum_common::disk::DiskSpace;
 use unum_common::{clock, ticker};
-use unum_proto::model::NodeKey;
+use unum_proto::model::{NodeKey, ReplicaId};
 use unum_proto::stored::Lapse;
 use unum_proto::stored::presence_step::Kind as Step;
 use unum_raft::Group;
@@ -43,6 +45,9 @@ pub(crate) const CHANGES_MAX: usize = 1_000;
 const RETURNING_MIN: usize = 20;
 const RETURN_WINDOW: Duration = Duration::from_secs(1);
 
+/// The time that a node has to leave a replica that hangs. With the default TTL, it has at least that much anyway.
+const FAILOVER_TIME: Duration = Duration::from_secs(10);
+
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -62,6 +67,7 @@ pub async fn run(group: Group, disk: DiskSpace) {
         }
         let now = Instant::now();
         watch.advance(now);
+        watch.observe_members(group.unresponsive_members(), now);
         let state = group.state_reader().newest();
         if !watch.is_due(&state, now) {
             continue;
@@ -120,6 +126,10 @@ struct Watch {
     returns: VecDeque<Instant>,
     /// The last time at which many nodes were returning.
     returning_at: Option<Instant>,
+    /// The members that did not respond at the last poll.
+    unresponsive: BTreeSet<ReplicaId>,
+    /// The last time at which a member stopped responding.
+    disturbed_at: Option<Instant>,
     /// The leases that the polls have found to be expired while a successor waits, with their epochs.
     handovers: Vec<(NodeKey, u64, Lapse)>,
 }
@@ -139,8 +149,12 @@ struct LastPush {
 }
 
 impl LastPush {
-    fn ages_from(&self, returning_at: Option<Instant>) -> Instant {
-        returning_at.filter(|_| self.is_inherited).map_or(self.at, |at| at.max(self.at))
+    fn ages_from(&self, node: &Node, returning_at: Option<Instant>, disturbed_at: Option<Instant>) -> Instant {
+        let from = returning_at.filter(|_| self.is_inherited).map_or(self.at, |at| at.max(self.at));
+        // A later push has found a replica that works.
+        let failover_end = disturbed_at.filter(|at| self.at <= *at).map_or(from, |at| at + FAILOVER_TIME);
+        // The delay is limited, so that a replica that keeps failing cannot hide a dead node.
+        from + failover_end.saturating_duration_since(from + self.ttl(node)).min(FAILOVER_TIME)
     }
 
     fn ttl(&self, node: &Node) -> Duration {
@@ -186,6 +200,14 @@ impl Watch {
         }
     }
 
+    /// Gives the nodes time to fail over, if another member has stopped responding.
+    fn observe_members(&mut self, unresponsive: BTreeSet<ReplicaId>, now: Instant) {
+        if !unresponsive.is_subset(&self.unresponsive) {
+            self.disturbed_at = Some(now);
+        }
+        self.unresponsive = unresponsive;
+    }
+
     /// Takes note of new pushes; returns the nodes whose status is to change.
     fn poll(&mut self, state: &State, now: Instant) -> Vec<LivenessChange> {
         let before = std::mem::replace(&mut self.nodes, OrdMap::clone(&state.nodes));
@@ -222,7 +244,7 @@ impl Watch {
             }
             let (Some(seen), Some(node)) = (self.seen.get_mut(&key), state.nodes.get(&key)) else { continue };
             seen.due = None;
-            let silent = now - seen.ages_from(self.returning_at);
+            let silent = now - seen.ages_from(node, self.returning_at, self.disturbed_at);
             let status = seen.status(node, silent);
             let is_expiring = node.status == NodeStatus::Up && status != node.status && seen.handover_end.is_none();
             if is_expiring && has_successor(state, &key, clock::now_us()) {
@@ -269,7 +291,7 @@ impl Watch {
     fn plan(&mut self, key: &NodeKey, node: &Node) {
         let Some(seen) = self.seen.get_mut(key) else { return };
         let Some(after) = seen.changes_after(node) else { return };
-        let due = seen.ages_from(self.returning_at) + after;
+        let due = seen.ages_from(node, self.returning_at, self.disturbed_at) + after;
         if seen.due.is_some_and(|planned| planned <= due) {
             return;
         }
@@ -380,6 +402,21 @@ mod tests {
             }
             assert_eq!(status, expected);
             assert_eq!(status_at(&mut watch, &mut state, start + Duration::from_secs(8)), NodeStatus::Down);
+        }
+    }
+
+    #[test]
+    fn node_has_time_to_leave_a_hung_replica_but_a_flapping_one_cannot_keep_it_up() {
+        for (flaps, stale_at) in [(false, 21), (true, 22)] {
+            let (mut state, mut watch, start) = (State::default(), Watch::default(), Instant::now());
+            push(&mut state, 1);
+            let is_stale = |half_seconds: &u64| {
+                let now = start + Duration::from_millis(500 * half_seconds);
+                let hangs = if flaps { half_seconds % 2 == 1 } else { *half_seconds > 0 };
+                watch.observe_members(BTreeSet::from_iter(hangs.then_some(2.into())), now);
+                status_at(&mut watch, &mut state, now) == NodeStatus::Stale
+            };
+            assert_eq!((0..100).find(is_stale), Some(stale_at));
         }
     }
 
