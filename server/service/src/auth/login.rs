@@ -32,6 +32,7 @@ pub use self::session::{Session, SessionToken};
 use crate::audit::{AuditLog, Entry, Outcome};
 use crate::auth::mysql_scramble;
 use crate::auth::mysql_scramble::Scramble;
+use crate::turns::Turns;
 
 /// Lifetime of a login token.
 const VALID: Duration = Duration::from_secs(15 * 60);
@@ -103,6 +104,8 @@ struct Inner {
     /// `None` if authentication is disabled.
     certificates: Option<Certificates>,
     rates: RateLimiter,
+    /// The attempts that wait for each network's rate limit.
+    rate_turns: Turns<String>,
     places: Semaphore,
     known: Mutex<HashMap<String, VerifiedToken>>,
     /// Digests of verified passwords, each with the revision at which it was set.
@@ -116,8 +119,19 @@ impl LogInService {
     pub fn new(group: Group, audit: AuditLog, certificates: Option<Certificates>) -> Self {
         let (rates, places) = (RateLimiter::default(), Semaphore::new(CONCURRENT_CHECKS_MAX));
         let (known, remembered, repeated) = (Mutex::default(), Mutex::default(), RepeatedLogins::default());
-        let logouts = Logouts::default();
-        Self(Arc::new(Inner { group, audit, certificates, rates, places, known, remembered, repeated, logouts }))
+        let (rate_turns, logouts) = (Turns::default(), Logouts::default());
+        Self(Arc::new(Inner {
+            group,
+            audit,
+            certificates,
+            rates,
+            rate_turns,
+            places,
+            known,
+            remembered,
+            repeated,
+            logouts,
+        }))
     }
 
     /// Whether authentication is enabled.
@@ -298,11 +312,13 @@ impl Inner {
         Some(Principal::LoggedIn { user, since })
     }
 
-    /// Waits until the address's rate limit allows another attempt.
+    /// Waits until the address's rate limit allows another attempt. Attempts take turns, because two that wake for the
+    /// same token can do so in the same order every time.
     async fn wait_for_rate_limit(&self, address: &str) {
-        while let Err(wait) =
-            self.rates.take(&network_of(address), ATTEMPTS_PER_ADDRESS_PER_S, std::time::Instant::now())
-        {
+        let network = network_of(address);
+        let queue = self.rate_turns.queue(network.clone());
+        let _turn = queue.lock().await;
+        while let Err(wait) = self.rates.take(&network, ATTEMPTS_PER_ADDRESS_PER_S, std::time::Instant::now()) {
             tokio::time::sleep(wait).await;
         }
     }
