@@ -237,7 +237,7 @@ impl PackedRowsBuilder {
     }
 
     /// Appends copies of consecutive rows.
-    pub(super) fn push_rows(&mut self, rows: &PackedRows, range: Range<usize>) {
+    pub fn push_rows(&mut self, rows: &PackedRows, range: Range<usize>) {
         let start = range.start.checked_sub(1).map_or(0, |before| rows.ends[before]);
         let (ends, offset) = (&rows.ends[range], self.end());
         self.bytes.extend_from_slice(&rows.bytes[start as usize..*ends.last().unwrap_or(&start) as usize]);

@@ -173,6 +173,21 @@ def changes():
         refused("SET does not persist", lambda: ask(connection, "SET time_zone = '+02:00'"))
 
 
+def writes():
+    with connect() as connection, connection.cursor() as cursor:
+        cursor.execute("CREATE TABLE hits (id INT PRIMARY KEY, n INT NOT NULL)")
+        cursor.executemany("INSERT INTO hits VALUES (?, ?)", [(1, 0), (2, 0)])
+        assert cursor.rowcount == 2, cursor.rowcount
+        # Equal statements are not retries of each other.
+        cursor.executemany("UPDATE hits SET n = n + 1 WHERE id = ?", [(1,), (1,), (3,)])
+        assert cursor.rowcount == 2, cursor.rowcount
+        for _ in range(2):
+            cursor.execute("UPDATE hits SET n = n + 10")
+        refused("duplicate entry", lambda: ask(connection, "INSERT INTO hits VALUES (1, 0)"))
+        assert ask(connection, "SELECT * FROM hits") == [(1, 22), (2, 20)]
+        cursor.execute("DROP TABLE hits")
+
+
 def wishes():
     header = "adbc.flight.sql.rpc.call_header."
     with connect(**{header + "unum-schema": "information_schema", header + "unum-consistency": "stale"}) as connection:
@@ -253,7 +268,7 @@ if mode == "go-on":
 
 failed = False
 TYPES = (types, quotients_in_polars, quotients_in_duckdb, wide_decimals, local_times)
-for part in {"open": (*TYPES, parameters, many_rows, large_rows_first, data_frames, polars, schemas, wrong, changes, wishes, cancel, strangers), "users": (users,)}[mode]:
+for part in {"open": (*TYPES, parameters, many_rows, large_rows_first, data_frames, polars, schemas, wrong, changes, writes, wishes, cancel, strangers), "users": (users,)}[mode]:
     try:
         part()
         print(part.__name__, "ok")

@@ -21,12 +21,13 @@ enum Class {
     Number,
     Text,
     Time,
+    Truth,
 }
 
 #[rustfmt::skip]
 const TYPES: [(&str, Class); 13] = [
     ("INT", Class::Number), ("VARCHAR(4)", Class::Text), ("BIGINT UNSIGNED", Class::Number), ("TINYINT", Class::Number),
-    ("DATETIME", Class::Time), ("VARBINARY(4)", Class::Text), ("BIGINT", Class::Number), ("BOOLEAN", Class::Number),
+    ("DATETIME", Class::Time), ("VARBINARY(4)", Class::Text), ("BIGINT", Class::Number), ("BOOLEAN", Class::Truth),
     ("DOUBLE", Class::Number), ("TEXT", Class::Text), ("VARCHAR(30)", Class::Text), ("TIMESTAMP(3)", Class::Time), ("BLOB", Class::Text),
 ];
 
@@ -34,10 +35,11 @@ const TYPES: [(&str, Class); 13] = [
 const KEY_TYPES: usize = 6;
 
 #[rustfmt::skip]
-const ORDINARY: [&[&str]; 3] = [
+const ORDINARY: [&[&str]; 4] = [
     &["0", "1", "1", "2", "3", "4", "5"],
     &["'a'", "'A'", "'a '", "'b'", "''", "'é'", "'1'"],
     &["'2024-02-29'", "'2024-02-29 12:00:00'", "'2024-02-29 12:00:00.5'", "'2030-12-31T23:59:59.9996'"],
+    &["0", "1", "TRUE", "FALSE"],
 ];
 
 #[rustfmt::skip]
@@ -124,7 +126,7 @@ impl Generator {
             (0, Class::Number, Class::Number) => format!("{name} {} {value}", self.pick(&["+", "-", "*", "/", "DIV"])),
             (0, Class::Text | Class::Number, Class::Text) => format!("CONCAT({name}, {value})"),
             (0, Class::Time, Class::Time) => format!("{name} + INTERVAL 1 DAY"),
-            (1, Class::Time, Class::Time) | (1, Class::Text | Class::Number, _) => name.clone(),
+            (1, Class::Time, Class::Time) | (1, Class::Text | Class::Number | Class::Truth, _) => name.clone(),
             (2, Class::Number, Class::Number) => format!("COALESCE({name}, {value})"),
             (3, _, Class::Number) => "(SELECT COUNT(*) FROM u)".to_owned(),
             _ => self.value(class),
@@ -148,8 +150,14 @@ impl Generator {
     fn selection(&mut self) -> String {
         let Column { name, class } = self.column();
         let value = self.ordinary(class);
-        let mut sql = match self.random.random_range(0..6) {
+        let mut sql = match self.random.random_range(0..9) {
             0 => String::new(),
+            6.. => {
+                let [first, second] = [0, 1].map(|at| self.ordinary(self.columns[at].class));
+                let operator = self.pick(&["AND", "AND", "AND", "OR", "XOR", "AND NOT"]);
+                let prefix = self.pick(&["", "", "t.", "NOT ", "1 BETWEEN 0 AND "]);
+                format!(" WHERE {prefix}c0 = {first} {operator} c1 = {second}")
+            }
             1 => format!(" WHERE {name} IS NULL OR {name} <> {value}"),
             2 => " WHERE c0 IN (SELECT c0 FROM u)".to_owned(),
             3 => " WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.c0 = t.c0)".to_owned(),
@@ -255,7 +263,10 @@ async fn compare(unum: &mut Conn, mysql: &mut Conn, sql: &str, tally: &mut Tally
         Err((number, _)) => {
             mysql.query_drop("BEGIN").await?;
             match execute(mysql, sql).await? {
-                Ok(_) => *tally.refused_by_unum.entry(*number).or_default() += 1,
+                Ok(_) => {
+                    println!("only Unum refuses {sql}: {own:?}");
+                    *tally.refused_by_unum.entry(*number).or_default() += 1;
+                }
                 Err(_) => tally.refused_by_both += 1,
             }
             mysql.query_drop("ROLLBACK").await?;
@@ -304,6 +315,6 @@ async fn random_writes_leave_the_rows_and_counts_of_mysql_or_are_refused() -> Re
     println!("{tally:?}");
     ensure!(differences.is_empty(), "{} differences:\n{}", differences.len(), differences.join("\n"));
     let refused: usize = tally.refused_by_unum.values().sum();
-    ensure!(tally.changed_rows > 2 * refused, "too few statements were compared: {tally:?}");
+    ensure!(tally.changed_rows > 3 * refused, "too few statements were compared: {tally:?}");
     Ok(())
 }

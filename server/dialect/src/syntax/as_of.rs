@@ -13,10 +13,9 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
-use super::Tokens;
 use super::cursor::Cursor;
-use super::spelling;
 use super::visit::VisitMut;
+use super::{Tokens, is_word, spelling};
 use crate::Error;
 
 /// The kind of value that an `AS OF` clause specifies.
@@ -57,15 +56,14 @@ pub struct Split {
     clauses: BTreeMap<Location, FunctionArg>,
 }
 
-fn is_word(token: &Token, expected: &str) -> bool {
-    matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(expected))
-}
-
 /// Whether the tokens contain an `AS OF` clause.
 pub fn is_in(tokens: &[TokenWithSpan]) -> bool {
     let mut before = [&Token::EOF; 2];
     for token in tokens.iter().map(|token| &token.token).filter(|token| !matches!(token, Token::Whitespace(_))) {
-        if is_word(before[0], "AS") && is_word(before[1], "OF") && UNITS.iter().any(|(word, _)| is_word(token, word)) {
+        if is_word(before[0], &["AS"])
+            && is_word(before[1], &["OF"])
+            && UNITS.iter().any(|(word, _)| is_word(token, &[word]))
+        {
             return true;
         }
         before = [before[1], token];

@@ -5,8 +5,8 @@
 
 use sqlparser::tokenizer::Token;
 
-use super::Tokens;
 use super::tokens::is_open;
+use super::{Tokens, is_word};
 use crate::Error;
 
 /// Functions that require an integer constant, each with the zero-based position of that argument.
@@ -53,9 +53,4 @@ pub fn integer_parameters(sql: &str) -> Result<Vec<bool>, Error> {
         integers.push(!is_query || is_count || is_count_argument || is_compared);
     }
     Ok(integers)
-}
-
-fn is_word(token: &Token, words: &[&str]) -> bool {
-    matches!(token, Token::Word(word)
-        if word.quote_style.is_none() && words.iter().any(|wanted| word.value.eq_ignore_ascii_case(wanted)))
 }

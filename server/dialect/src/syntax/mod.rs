@@ -19,4 +19,4 @@ pub mod visit;
 
 pub use digest::Digest;
 pub use fingerprint::{Fingerprint, Template};
-pub use tokens::Tokens;
+pub use tokens::{Tokens, is_word};

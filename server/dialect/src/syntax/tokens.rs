@@ -209,3 +209,9 @@ fn with_position(error: ParserError, sql: &str) -> ParserError {
         other => other,
     }
 }
+
+/// Whether a token is one of these words, in any case and without quotes.
+pub fn is_word(token: &Token, words: &[&str]) -> bool {
+    matches!(token, Token::Word(word)
+        if word.quote_style.is_none() && words.iter().any(|wanted| word.value.eq_ignore_ascii_case(wanted)))
+}

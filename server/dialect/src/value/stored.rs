@@ -14,6 +14,7 @@ use unum_proto::stored::{ColumnType, OperatorColumn};
 use super::{Decimal, Number, Value, leading_number, parse_datetime, parse_instant};
 use crate::conversion::rounded;
 use crate::functions::zone::Zone;
+use crate::syntax::is_word;
 use crate::{Error, ErrorKind};
 
 /// The maximum size of a TEXT or BLOB.
@@ -46,7 +47,6 @@ pub fn type_text(column: &OperatorColumn) -> String {
 
 /// The constant that some tokens start with, and the number of its tokens. They must not include white space.
 pub fn leading_literal(tokens: &[&Token]) -> Option<(Value<'static>, usize)> {
-    let is = |token: &Token, keyword: &str| matches!(token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(keyword));
     Some(match tokens {
         [Token::Number(digits, false), ..] => (number_literal(digits)?, 1),
         [Token::Minus, Token::Number(digits, false), ..] => (number_literal(&format!("-{digits}"))?, 2),
@@ -58,12 +58,12 @@ pub fn leading_literal(tokens: &[&Token]) -> Option<(Value<'static>, usize)> {
             let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
             (Value::Bytes((0..hex.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>()?.into()), 1)
         }
-        [word, Token::SingleQuotedString(text), ..] if is(word, "TIMESTAMP") && is_plain_time(text) => {
+        [word, Token::SingleQuotedString(text), ..] if is_word(word, &["TIMESTAMP"]) && is_plain_time(text) => {
             let (time, digits) = parse_datetime(text).filter(|_| parse_instant(text).is_none())?;
             (Value::DateTime(time, digits), 2)
         }
-        [word, ..] if is(word, "NULL") => (Value::Null, 1),
-        [word, ..] if is(word, "TRUE") || is(word, "FALSE") => (Value::bool(is(word, "TRUE")), 1),
+        [word, ..] if is_word(word, &["NULL"]) => (Value::Null, 1),
+        [word, ..] if is_word(word, &["TRUE", "FALSE"]) => (Value::bool(is_word(word, &["TRUE"])), 1),
         _ => return None,
     })
 }

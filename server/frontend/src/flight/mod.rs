@@ -143,11 +143,8 @@ impl FlightApi {
         loop {
             if let Part::End(footer) = parts.next().await.map_err(from_query)? {
                 results::without_session(&footer)?;
-                return Ok(footer
-                    .written
-                    .map_or(footer.rows, |written| written.matched)
-                    .try_into()
-                    .unwrap_or(i64::MAX));
+                let rows = footer.written.map_or(footer.rows, |written| written.matched);
+                return Ok(rows.try_into().unwrap_or(i64::MAX));
             }
         }
     }

@@ -167,10 +167,28 @@ impl QueryTask {
     }
 
     async fn write_here(&self, write: &Write, change_key: &str, age: Option<Duration>) -> Result<Written, Failure> {
-        let (replica, deadline) = (&self.replica, self.limit.deadline());
+        // `apply` verifies all that such a statement reads, so its commit needs no barrier. An error has no commit.
+        if !write.has_query && age.is_none() {
+            match self.write_in_turn(write, change_key, None).await {
+                Err(Failure::Final(_)) if !self.handle.end.token().is_cancelled() => {}
+                outcome => return outcome,
+            }
+        }
+
         let began_at_us = age.map(|age| clock::now_us().saturating_sub(age.as_micros().try_into().unwrap_or(i64::MAX)));
         self.handle.set_stage("waiting for the read barrier");
-        replica.group.read_barrier(deadline).await?;
+        self.replica.group.read_barrier(self.limit.deadline()).await?;
+        self.write_in_turn(write, change_key, began_at_us).await
+    }
+
+    /// Evaluates a write on this replica's newest state, and commits it.
+    async fn write_in_turn(
+        &self,
+        write: &Write,
+        change_key: &str,
+        began_at_us: Option<i64>,
+    ) -> Result<Written, Failure> {
+        let (replica, deadline) = (&self.replica, self.limit.deadline());
         self.handle.set_stage("waiting for other writes");
         let _turn = timeout_at(deadline, replica.write_turn.lock()).await.map_err(|_| self.limit.error())?;
 

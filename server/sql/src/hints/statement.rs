@@ -77,7 +77,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("DISABLE|ENABLE", "use ALTER RULE r ENABLE | DISABLE, or ALTER HISTORY ON | OFF"),
     ("CREATE MATERIALIZED VIEW", "use CREATE VIEW"),
     ("BACKUP", "to back up Unum itself, run `unum backup save FILE`"),
-    ("LOAD DATA|XML", "import a file with `unum push --table t --file FILE`; rows change only when nodes push them"),
+    ("LOAD DATA|XML", "import a file with `unum push --table t --file FILE`, or with `unum load` into an operator table"),
     ("COPY", "import with `unum push --table t --file FILE`, and export with `unum sql --format csv -o FILE`"),
     ("LISTEN|SUBSCRIBE", "in `unum sql`, use WATCH SELECT …"),
     ("HELP", "type \\h in `unum sql`, or read information_schema.statement_help"),
@@ -166,7 +166,8 @@ fn unknown_statement(message: &str, words: &Words) -> String {
     let remedy = misspelled(words).unwrap_or_else(|| match verb {
         "SHOW" => format!("SHOW accepts {}", heads::shows()),
         "INSERT" | "DELETE" | "LOAD" => {
-            "rows change only when nodes push them, for example with `unum push`".to_owned()
+            "only an operator table can be written; other rows change when nodes push them, as with `unum push`"
+                .to_owned()
         }
         _ if let Some(related) = &related => related.clone(),
         _ => format!("start a query with SELECT (in `unum sql`, \\h and \\? list the commands); {IF_FOR_DATABASE}"),

@@ -5,6 +5,7 @@ use sqlparser::tokenizer::{Token, Whitespace};
 use unum_catalog::tables::views::DEFINITION_BYTES_MAX;
 use unum_dialect::syntax::Tokens;
 use unum_dialect::syntax::cursor::Cursor;
+use unum_dialect::syntax::is_word;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
 use unum_dialect::variables::Context;
 use unum_proto::model::TableName;
@@ -96,8 +97,7 @@ pub(super) fn drop(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<
 }
 
 pub(super) fn is_next(statement: &Cursor<'_>, keywords: &[&str]) -> bool {
-    let Token::Word(word) = &statement.peek().token else { return false };
-    word.quote_style.is_none() && keywords.iter().any(|keyword| word.value.eq_ignore_ascii_case(keyword))
+    is_word(&statement.peek().token, keywords)
 }
 
 fn name(statement: &mut Cursor<'_>, context: &Context<'_>) -> Result<String, Error> {

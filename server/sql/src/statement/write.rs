@@ -3,9 +3,9 @@
 //! Expressions stay tokens, from which [`crate::write`] builds the queries that evaluate them.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use unum_dialect::syntax::Tokens;
 use unum_dialect::syntax::cursor::Cursor;
 use unum_dialect::syntax::names::{DEFAULT_SCHEMA, last_part, schema_of};
+use unum_dialect::syntax::{Tokens, is_word};
 use unum_dialect::value::Value;
 use unum_dialect::value::stored::leading_literal;
 use unum_dialect::variables::Context;
@@ -25,6 +25,8 @@ pub struct Write {
     pub table: TableName,
     /// The statement's `CHANGE KEY`.
     pub change_key: Option<String>,
+    /// Whether it may read a table other than the rows that it changes.
+    pub has_query: bool,
     /// The statement's text, without tokens.
     pub(crate) text: Tokens,
     pub(crate) kind: Kind,
@@ -133,7 +135,16 @@ pub(super) fn parse(tokens: &Tokens, context: &Context<'_>) -> Result<Option<Wri
             Kind::Update(assignments, selection(statement, alias)?)
         }
     };
-    Ok(Some(Write { table, change_key: change_key::at_end(statement)?, text: tokens.with_tokens(Vec::new()), kind }))
+
+    let sources = tokens.all().iter().filter(|token| is_word(&token.token, &["FROM", "TABLE"])).count();
+    let has_query = sources > usize::from(verb == "delete");
+    Ok(Some(Write {
+        table,
+        change_key: change_key::at_end(statement)?,
+        has_query,
+        text: tokens.with_tokens(Vec::new()),
+        kind,
+    }))
 }
 
 fn insert(statement: &mut Cursor<'_>, table: &TableName, mut on_duplicate: OnDuplicate) -> Result<Kind, Error> {
@@ -170,10 +181,6 @@ fn insert(statement: &mut Cursor<'_>, table: &TableName, mut on_duplicate: OnDup
         on_duplicate = OnDuplicate::Update(assignments);
     }
     Ok(Kind::Insert { columns, rows, on_duplicate })
-}
-
-fn is_word(token: &Token, words: &[&str]) -> bool {
-    matches!(token, Token::Word(word) if word.quote_style.is_none() && words.iter().any(|own| word.value.eq_ignore_ascii_case(own)))
 }
 
 fn starts_query(statement: &Cursor<'_>) -> bool {

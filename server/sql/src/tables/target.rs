@@ -1,5 +1,6 @@
 //! The rows that a write may change, as a table that only its own queries can read.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt64Array};
@@ -28,8 +29,8 @@ pub(crate) struct Target {
 
 #[derive(Debug)]
 pub(crate) enum TargetRows {
-    /// The whole table.
-    All(Arc<Hashed<Snapshot>>),
+    /// A range of the table's rows.
+    Stored(Arc<Hashed<Snapshot>>, Range<usize>),
     /// Some of its rows, and for each the inserted row with the same key.
     Duplicates { stored: PackedRows, incoming: PackedRows },
 }
@@ -46,13 +47,17 @@ impl Target {
 
     /// Equal for targets with the same columns.
     pub(super) fn schema_hash(&self) -> u64 {
-        self.schema.part().hash ^ u64::from(matches!(self.rows, TargetRows::All(_)))
+        self.schema.part().hash ^ u64::from(matches!(self.rows, TargetRows::Stored(..)))
     }
 
     pub(super) fn len(&self) -> usize {
+        self.positions().len()
+    }
+
+    fn positions(&self) -> Range<usize> {
         match &self.rows {
-            TargetRows::All(snapshot) => snapshot.rows.len(),
-            TargetRows::Duplicates { stored, .. } => stored.len(),
+            TargetRows::Stored(_, range) => range.clone(),
+            TargetRows::Duplicates { stored, .. } => 0..stored.len(),
         }
     }
 
@@ -60,11 +65,14 @@ impl Target {
     pub(super) fn column(&self, position: usize) -> ArrayRef {
         let width = self.schema.columns.len();
         let build = |rows: &PackedRows, position: usize| {
-            columnar::build(self.schema.columns[position].data_type, rows.refs().map(|row| row.value(position)))
+            columnar::build(
+                self.schema.columns[position].data_type,
+                self.positions().map(|row| rows.row(row).value(position)),
+            )
         };
         match &self.rows {
-            _ if position == width => Arc::new(UInt64Array::from_iter_values(0..self.len() as u64)),
-            TargetRows::All(snapshot) => build(&snapshot.rows.packed(), position),
+            _ if position == width => Arc::new(UInt64Array::from_iter_values(self.positions().map(|row| row as u64))),
+            TargetRows::Stored(snapshot, _) => build(&snapshot.rows.packed(), position),
             TargetRows::Duplicates { stored, .. } if position < width => build(stored, position),
             TargetRows::Duplicates { incoming, .. } => build(incoming, position - width - 1),
         }

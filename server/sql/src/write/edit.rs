@@ -13,6 +13,8 @@ use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::model::{PackedRows, PackedRowsBuilder, Row, TableName, Value, WrittenRows};
 use unum_proto::stored::{OperatorTable, WriteRows};
 
+use super::selected_key::selected_key;
+use crate::statement::write::Selection;
 use crate::tables::information_schema::operator_tables::value_text;
 use crate::tables::target::{Target, TargetRows};
 use crate::{Error, ErrorKind, Named, ReadContext};
@@ -56,9 +58,13 @@ impl<'a> Edit<'a> {
         }
     }
 
-    /// The stored rows, for a query.
-    pub(super) fn stored_rows(&self) -> Target {
-        self.target(TargetRows::All(Arc::clone(&self.table.snapshots[operator::owner()])))
+    /// The stored rows that a selection can concern, for a query.
+    pub(super) fn stored_rows(&self, selection: &Selection) -> Target {
+        let range = match selected_key(self.definition, &self.key, selection) {
+            Some(key) => self.stored_position(&key).map_or(0..0, |position| position..position + 1),
+            None => 0..self.stored.len(),
+        };
+        self.target(TargetRows::Stored(Arc::clone(&self.table.snapshots[operator::owner()]), range))
     }
 
     pub(super) fn target(&self, rows: TargetRows) -> Target {
@@ -108,16 +114,7 @@ impl<'a> Edit<'a> {
     }
 
     fn stored_position(&self, key: &Key) -> Option<usize> {
-        let (mut low, mut high) = (0, self.stored.len());
-        while low < high {
-            let middle = low.midpoint(high);
-            match Key::of_stored(self.stored.row(middle), &self.key).cmp(key) {
-                std::cmp::Ordering::Less => low = middle + 1,
-                std::cmp::Ordering::Greater => high = middle,
-                std::cmp::Ordering::Equal => return Some(middle),
-            }
-        }
-        None
+        key.search(&self.stored, &self.key).ok()
     }
 
     /// The row that has this key now.

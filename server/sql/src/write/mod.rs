@@ -7,6 +7,7 @@ mod define;
 mod edit;
 mod query;
 mod rows;
+mod selected_key;
 
 use std::sync::Arc;
 

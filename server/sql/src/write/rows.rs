@@ -178,7 +178,7 @@ pub(super) async fn update(
 ) -> Result<(), Error> {
     let positions = edit.positions(assignments.iter().map(|assignment| &assignment.column))?;
     let expressions = expressions(assignments.iter().map(|assignment| &assignment.value));
-    for (position, computed) in queries.selected(edit.stored_rows(), &expressions, selection).await? {
+    for (position, computed) in queries.selected(edit.stored_rows(selection), &expressions, selection).await? {
         let stored = edit.stored_row(position);
         let row = assigned(edit, stored.clone(), &positions, assignments, computed)?;
         edit.count((!is_same(&stored, &row)).into());
@@ -189,7 +189,7 @@ pub(super) async fn update(
 }
 
 pub(super) async fn delete(edit: &mut Edit<'_>, queries: &mut Queries<'_>, selection: &Selection) -> Result<(), Error> {
-    for (position, _) in queries.selected(edit.stored_rows(), &[], selection).await? {
+    for (position, _) in queries.selected(edit.stored_rows(selection), &[], selection).await? {
         edit.count(1);
         edit.remove_stored(position);
     }

@@ -14,6 +14,9 @@ const CREATE: &str = "CREATE TABLE IF NOT EXISTS bench_shards (shard INT PRIMARY
                       moves BIGINT NOT NULL DEFAULT 0)";
 const UPDATE: &str = "UPDATE bench_shards SET owner = ?, moves = moves + 1 WHERE shard = ?";
 
+/// Keeps a statement below its size limit.
+const ROWS_PER_INSERT: usize = 1000;
+
 /// A value with which 10,000 rows almost fill the table's bytes too.
 fn owner(turn: u32) -> String {
     format!("worker-{turn:033}")
@@ -30,8 +33,12 @@ impl Writer {
         match self {
             Self::Unum(client) => {
                 client.query(CREATE).await?;
+                client.query("DELETE FROM bench_shards").await?;
                 let rows = Vec::from_iter((0..rows).map(|shard| format!("({shard}, '{}', 0)", owner(0))));
-                client.query(&format!("INSERT OVERWRITE bench_shards VALUES {}", rows.join(", "))).await.map(drop)
+                for rows in rows.chunks(ROWS_PER_INSERT) {
+                    client.query(&format!("INSERT INTO bench_shards VALUES {}", rows.join(", "))).await?;
+                }
+                Ok(())
             }
             Self::Etcd(etcd) => {
                 let put = async |shard: u32| etcd.clone().put(&shard.to_string(), &owner(0)).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use prost::Message;
-use unum_proto::model::{Column, DataType, Invalid, RowRef, TableName, TableSchema, Value, ValueRef};
+use unum_proto::model::{Column, DataType, Invalid, PackedRows, RowRef, TableName, TableSchema, Value, ValueRef};
 use unum_proto::stored::{ColumnType, OperatorColumn, OperatorTable};
 
 /// The maximum size of a definition, with its defaults and comments.
@@ -22,6 +22,20 @@ enum KeyPart {
 }
 
 impl Key {
+    /// Finds this key's position in sorted rows, or the position at which it would be inserted.
+    pub fn search(&self, rows: &PackedRows, key: &[usize]) -> Result<usize, usize> {
+        let (mut low, mut high) = (0, rows.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            match Self::of_stored(rows.row(middle), key).cmp(self) {
+                std::cmp::Ordering::Less => low = middle + 1,
+                std::cmp::Ordering::Greater => high = middle,
+                std::cmp::Ordering::Equal => return Ok(middle),
+            }
+        }
+        Err(low)
+    }
+
     /// The key of a row, which has it at `positions`.
     pub fn of(row: &[Value], positions: &[usize]) -> Self {
         Self(positions.iter().map(|position| ValueRef::from(&row[*position]).into()).collect())

@@ -75,22 +75,29 @@ fn merge(before: &PackedRows, removed: &[u32], added: &PackedRows, key: &[usize]
     if !removed.is_sorted_by(|one, next| one < next) || removed.last().is_some_and(|at| *at as usize >= before.len()) {
         return Err("the positions of the removed rows are invalid".into());
     }
-    let mut removed = removed.iter().peekable();
-    let kept = (0..).zip(before.refs()).filter(|(position, _)| removed.next_if_eq(&position).is_none());
-    let kept: Vec<RowRef<'_>> = kept.map(|(_, row)| row).collect();
+    let mut merged = PackedRowsBuilder::sized_like(before);
+    let (mut next, mut to_skip) = (0, removed.iter().map(|position| *position as usize).peekable());
+    let mut keep_until = |merged: &mut PackedRowsBuilder, end: usize| {
+        while let Some(skipped) = to_skip.next_if(|position| *position < end) {
+            merged.push_rows(before, next..skipped);
+            next = skipped + 1;
+        }
+        merged.push_rows(before, next..end);
+        next = end;
+    };
 
-    let (mut merged, mut rest, mut previous) = (PackedRowsBuilder::sized_like(before), &kept[..], None);
+    let mut previous = None;
     for row in added.refs() {
         let own = Key::of_stored(row, key);
-        let is_ascending = previous.is_none_or(|previous| previous < own);
-        let (true, Err(count)) = (is_ascending, rest.binary_search_by(|other| Key::of_stored(*other, key).cmp(&own)))
-        else {
+        let found = own.search(before, key);
+        let is_free = !found.is_ok_and(|position| removed.binary_search(&(position as u32)).is_err());
+        if !is_free || previous.is_some_and(|previous| previous >= own) {
             return Err("the added rows repeat a key, or are out of order".into());
-        };
-        rest[..count].iter().for_each(|row| merged.push_row(*row));
+        }
+        keep_until(&mut merged, found.unwrap_or_else(|position| position));
         merged.push_row(row);
-        (rest, previous) = (&rest[count..], Some(own));
+        previous = Some(own);
     }
-    rest.iter().for_each(|row| merged.push_row(*row));
+    keep_until(&mut merged, before.len());
     Ok(merged.finish())
 }
