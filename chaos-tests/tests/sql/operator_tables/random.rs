@@ -149,7 +149,8 @@ impl Generator {
 
     fn selection(&mut self) -> String {
         let Column { name, class } = self.column();
-        let value = self.ordinary(class);
+        let is_mistyped = class == Class::Number && self.one_in(8);
+        let value = if is_mistyped { self.pick(&["'1'", "'1x'", "'x'"]).to_owned() } else { self.ordinary(class) };
         let mut sql = match self.random.random_range(0..9) {
             0 => String::new(),
             6.. => {

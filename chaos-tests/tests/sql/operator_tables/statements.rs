@@ -89,6 +89,8 @@ async fn refused_statements_have_mysqls_error_numbers_and_change_nothing() -> Re
         ("UPDATE shards SET moves = COALESCE(1 / 0, 1)", 1366, "Division by 0"),
         ("UPDATE shards SET moves = COALESCE(1 / 0, 1)", 1366, "Division by 0"),
         ("DELETE FROM shards WHERE owner = 0", 1366, "Truncated incorrect"),
+        ("DELETE FROM shards WHERE shard = '1x'", 1366, "Truncated incorrect"),
+        ("DELETE FROM shards WHERE moves IN (5, 'none')", 1366, "Truncated incorrect"),
         ("UPDATE shards SET moves = 2147483648", 1264, "out of range for column moves"),
         ("UPDATE shards SET owner = 'abcde'", 1406, "too long for column owner"),
         ("UPDATE shards SET owner = NULL", 1048, "owner cannot be NULL"),

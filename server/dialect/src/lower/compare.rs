@@ -21,7 +21,7 @@ use crate::non_finite::ordered;
 use crate::operator::Binary;
 use crate::scalar_udf::Evaluated;
 use crate::types::Type;
-use crate::value::{Number, Value, leading_number};
+use crate::value::{Number, Value, number_of};
 
 /// Lowers `left op right`.
 pub(super) fn compare(left: Expr, op: Binary, right: Expr, schema: &DFSchema) -> Result<Expr> {
@@ -148,7 +148,7 @@ fn known(left: Expr, right: Expr, schema: &DFSchema) -> Result<(Expr, Expr)> {
             );
         }
         let fitted = match &value {
-            Value::Text(text) if is_number(other) => match leading_number(text).0 {
+            Value::Text(text) if is_number(other) => match number_of(text) {
                 Number::Exact(decimal) if other != Type::Double => {
                     if decimal.scale() == 0 {
                         whole(decimal)

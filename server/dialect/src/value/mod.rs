@@ -52,7 +52,7 @@ pub enum Value<'a> {
 }
 
 /// Parses a leading number, and warns if it is not the whole string.
-fn number_of(text: &str) -> Number {
+pub(crate) fn number_of(text: &str) -> Number {
     let (number, is_all) = leading_number(text);
     if !is_all {
         warnings::truncated("DOUBLE", text);
