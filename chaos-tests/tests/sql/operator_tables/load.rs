@@ -41,6 +41,8 @@ async fn file_is_loaded_whole_or_not_at_all() -> Result<()> {
         ("node_id,tier\na,1\nb,high\n", "line 3"),
         ("node_id,tier\na,1\nmuch_too_long,2\n", "row 2: 'much_too_long' is too long"),
         ("node_id,tier\na,1\nb,2\na,3\n", "rows 1 and 3 have the same key"),
+        ("node_id,tier\na,1\nb,2\nTotal,3\n", "a totals row"),
+        ("Owners\n\nnode_id,tier\na,1\nb,2\n", "--skip-lines 2"),
         ("node_id,teem\na,b\n", "teem"),
         ("team,tier\na,1\n", "node_id"),
         (&too_many, "10000"),
@@ -50,7 +52,7 @@ async fn file_is_loaded_whole_or_not_at_all() -> Result<()> {
         assert_eq!(rows().await?, expected, "{why}");
     }
 
-    load(&cluster, "a.csv", b"node_id,team\nx,db\n", &["--replace"])?.unwrap();
+    load(&cluster, "a.csv", b"Owners\n\nnode_id,team\nx,db\n", &["--replace", "--skip-lines", "2"])?.unwrap();
     assert_eq!(rows().await?, "x,db,3,NULL,NULL");
     load(&cluster, "a.csv", b"node_id,team\n", &["--replace"])?.unwrap();
     assert_eq!(rows().await?, "");

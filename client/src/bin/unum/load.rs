@@ -96,7 +96,13 @@ pub(crate) async fn run(args: LoadArgs, program: &Program) -> Result<(), Error> 
     reading.columns = Some(Vec::from_iter(columns.iter().map(Column::declaration)).join(", ").parse()?);
     options.max_rows = options.max_rows.or(Some(ROWS_MAX));
     let parsed = reading.parse(table.as_str(), path, &bytes, &options).map_err(|error| refused(&error))?;
-    parsed.warnings.iter().for_each(|warning| tracing::warn!("{source}: {warning}"));
+    // A warning is a guess. The next push would replace a misread row, but a loaded one stays.
+    if !parsed.warnings.is_empty() {
+        return Err(refused(&format!(
+            "nothing was loaded, because the input is ambiguous: {}",
+            parsed.warnings.join("; ")
+        )));
+    }
 
     let values = parsed.table.snapshot().rows;
     let is_loaded = |(_, column): &(usize, &Column)| values.is_empty() || !parsed.absent_columns.contains(&column.name);
