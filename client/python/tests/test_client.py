@@ -36,7 +36,7 @@ def test_manual_example_runs(endpoint, certs):
 
 def test_writes_report_their_counts_and_typed_errors(client, endpoint, certs):
     client.query("CREATE TABLE teams (id INT PRIMARY KEY, name VARCHAR(3))")
-    cursor = dbapi.connect(endpoint, certs=certs).cursor()
+    cursor = dbapi.connect(endpoint, certs=certs, autocommit=True).cursor()
     cursor.executemany("INSERT INTO teams VALUES (?, ?)", [(1, "a"), (2, "b")])
     assert cursor.rowcount == 2
     result = client.query("UPDATE teams SET name = ?", ["a"])
