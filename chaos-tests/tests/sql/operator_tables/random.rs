@@ -10,6 +10,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 use unum_chaos_tests::harness::cluster::Cluster;
 use unum_chaos_tests::harness::databases::{Database, Kind};
+use unum_chaos_tests::harness::host::print_line;
 
 /// The environment variable with the number of sequences, for a longer run.
 const SEQUENCES: &str = "UNUM_WRITE_SEQUENCES";
@@ -265,7 +266,7 @@ async fn compare(unum: &mut Conn, mysql: &mut Conn, sql: &str, tally: &mut Tally
             mysql.query_drop("BEGIN").await?;
             match execute(mysql, sql).await? {
                 Ok(_) => {
-                    println!("only Unum refuses {sql}: {own:?}");
+                    print_line(&format!("only Unum refuses {sql}: {own:?}"));
                     *tally.refused_by_unum.entry(*number).or_default() += 1;
                 }
                 Err(_) => tally.refused_by_both += 1,
@@ -313,7 +314,7 @@ async fn random_writes_leave_the_rows_and_counts_of_mysql_or_are_refused() -> Re
             }
         }
     }
-    println!("{tally:?}");
+    print_line(&format!("{tally:?}"));
     ensure!(differences.is_empty(), "{} differences:\n{}", differences.len(), differences.join("\n"));
     let refused: usize = tally.refused_by_unum.values().sum();
     ensure!(tally.changed_rows > 3 * refused, "too few statements were compared: {tally:?}");
