@@ -107,6 +107,12 @@ fn nodes_outlast_two_replicas_that_hang_in_turn() {
 
 #[test]
 #[ignore = "area tier"]
+fn a_member_restarts_without_the_replica_that_it_joined_through() {
+    passes("sweep rejoin --first=7 --seeds=2");
+}
+
+#[test]
+#[ignore = "area tier"]
 fn a_clock_jump_neither_shortens_nor_pauses_a_bake() {
     passes("run bake");
 }

@@ -118,9 +118,27 @@ pub(crate) async fn join(group: &Group, seed_member: SeedMember<'_>, advertise: 
         Ok((_, members)) => group.trust_members(members),
         Err(error) => tracing::debug!(%error, "cannot fetch the member list; using the membership in the local log"),
     }
-    if group.members().members.iter().any(|member| member.id == replica) {
+    let is_member = || group.members().members.iter().any(|member| member.id == replica);
+    if is_member() {
         return Ok(());
     }
+
+    // After a crash, a member may see itself only once it has applied its log again. The seed may have left by now.
+    let has_restarted = group.state_reader().newest().revision > 0;
+    let finds_itself = async {
+        while !is_member() {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    };
+    tokio::select! {
+        added = add(replica, seed_member, advertise) => added,
+        () = finds_itself, if has_restarted => Ok(()),
+    }
+}
+
+/// Asks the cluster to add a replica as a learner.
+async fn add(replica: ReplicaId, seed_member: SeedMember<'_>, advertise: &Address) -> anyhow::Result<()> {
+    let endpoint = seed_member.endpoint;
     let change = Change::add_member(replica, &advertise.to_string())?;
     let (client, deadline) = (seed_member.client()?, Instant::now() + JOIN_TIMEOUT);
     let done = loop {

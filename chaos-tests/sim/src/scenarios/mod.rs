@@ -4,6 +4,7 @@ mod churn;
 mod faults;
 mod pace;
 mod processes;
+mod rejoin;
 mod rollouts;
 mod snapshot;
 mod timers;
@@ -70,6 +71,7 @@ scenarios! {
     "suspension", timers::suspension, "Nodes do not age while all replicas are suspended";
     "pace", pace::run, "An overloaded cluster slows its nodes, and a new leader keeps them up";
     "snapshot", snapshot::run, "A follower misses a removal, and catches up from a Raft snapshot";
+    "rejoin", rejoin::run, "A new voter restarts after the member that it joined through is removed";
     "expiry", timers::expiry, "Down nodes, unused tables and unused columns expire on time";
 }
 
