@@ -193,6 +193,10 @@ impl<'a> Nemesis<'a> {
     }
 
     fn set_link(&mut self, from: Host, to: Host, link: Link) {
+        // A delay must not repair a link. Unplugged replicas would have a quorum that no node can reach.
+        if matches!(link, Link::Slow(_)) && self.changed_links.contains(&(from, to)) {
+            return;
+        }
         from.set_link(to, link);
         self.changed_links.push((from, to));
     }
