@@ -10,17 +10,15 @@ use unum_chaos_tests::harness::cluster::until;
 use unum_client::Change;
 
 use super::Setup;
+use super::snapshot::{SNAPSHOT_ENTRIES, frequent_snapshots};
 use crate::cluster::Cluster;
-
-const SNAPSHOT_ENTRIES: i64 = 100;
 
 /// Longer than a replica tries to join.
 const OBSERVATION_TIME: Duration = Duration::from_secs(70);
 
 pub(super) async fn run(mut setup: Setup) -> anyhow::Result<()> {
     // The new replica starts from a Raft snapshot that does not list it.
-    let settings = format!("[raft]\nraft_snapshot_entries = {SNAPSHOT_ENTRIES}\nraft_log_entries_kept = 0\n");
-    let mut cluster = setup.start_cluster(3, &settings).await?;
+    let mut cluster = setup.start_cluster(3, &frequent_snapshots()).await?;
     let mut node = publisher(&cluster.client()?, "a");
     for value in 0..SNAPSHOT_ENTRIES {
         node.push(counter(value)).await?;

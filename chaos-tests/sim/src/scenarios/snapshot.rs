@@ -11,11 +11,15 @@ use unum_sim_kernel::Link;
 
 use super::Setup;
 
-const SNAPSHOT_ENTRIES: i64 = 100;
+pub(super) const SNAPSHOT_ENTRIES: i64 = 100;
+
+/// Settings with which a replica that is behind needs a Raft snapshot.
+pub(super) fn frequent_snapshots() -> String {
+    format!("[raft]\nraft_snapshot_entries = {SNAPSHOT_ENTRIES}\nraft_log_entries_kept = 0\n")
+}
 
 pub(super) async fn run(setup: Setup) -> anyhow::Result<()> {
-    let settings = format!("[raft]\nraft_snapshot_entries = {SNAPSHOT_ENTRIES}\nraft_log_entries_kept = 0\n");
-    let cluster = setup.start_cluster(3, &settings).await?;
+    let cluster = setup.start_cluster(3, &frequent_snapshots()).await?;
     let follower = cluster.follower()?;
     let others = cluster.ids().into_iter().filter(|id| *id != follower);
     let client = Client::builder(Vec::from_iter(others.map(|id| cluster.endpoint(id)))).build()?;
