@@ -1,4 +1,4 @@
-//! An HTTP server that announces itself to `proxy.rs`, and withdraws before it exits on Ctrl-C.
+//! An HTTP server that announces itself to proxies. On Ctrl-C, it withdraws and exits once they have let go of it.
 //!
 //! usage: backend ENDPOINTS ID
 
@@ -6,17 +6,17 @@ use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use serde::de::IgnoredAny;
 use unum_node::Node;
 
-/// The time for proxies to learn of the withdrawal, and for their requests to end.
-const DRAIN_TIME: Duration = Duration::from_secs(2);
+const ROUTES: &str = "SELECT node_id FROM last_known.routes WHERE address = ?";
 
-static IS_READY: AtomicBool = AtomicBool::new(true);
+static IS_PASSING: AtomicBool = AtomicBool::new(true);
 
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Backend {
+struct Check {
     address: String,
-    is_ready: bool,
+    is_passing: bool,
 }
 
 #[tokio::main]
@@ -29,16 +29,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let name = id.clone();
     tokio::spawn(axum::serve(listener, axum::Router::new().fallback(async move || name)).into_future());
 
-    let node = Node::builder(endpoints.split(','), "backend", id)
-        .table("backends", move || {
-            [Backend { address: address.to_string(), is_ready: IS_READY.load(Ordering::SeqCst) }]
+    let node = Node::builder(endpoints.split(','), "api", id)
+        .table("checks", move || {
+            [Check { address: address.to_string(), is_passing: IS_PASSING.load(Ordering::SeqCst) }]
         })
         .remove_on_stop()
         .start()?;
 
     tokio::signal::ctrl_c().await?;
-    IS_READY.store(false, Ordering::SeqCst);
-    node.push_now().await?;
-    tokio::time::sleep(DRAIN_TIME).await;
+    IS_PASSING.store(false, Ordering::SeqCst);
+    let withdrawal = node.push_now().await?;
+    let routes = node.follow_with::<IgnoredAny>(ROUTES, [address.to_string().into()]);
+    routes.wait_until_empty(withdrawal, Duration::from_secs(60)).await?;
     Ok(())
 }

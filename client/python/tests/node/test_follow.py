@@ -47,6 +47,17 @@ def test_rows_arrive_in_the_order_of_the_query(client, name, waits_for):
             assert result.rows == expected and result.is_current
 
 
+def test_empty_result_ends_a_wait_only_from_its_revision_on(client, name):
+    client.push(f"{name}/a", name, [{"n": 0}])
+    with client.follow(f"SELECT n FROM cluster_{name} WHERE n > 0") as follower:
+        empty = follower.wait_for_result(30)
+        assert follower.wait_until_empty(empty.revision + 10**6, 0.2) is None
+        ack = client.push(f"{name}/a", name, [{"n": 1}])
+        assert follower.wait_until_empty(ack.revision, 0.5) is None
+        ack = client.push(f"{name}/a", name, [{"n": 0}])
+        assert follower.wait_until_empty(ack.revision, PROMPT_S).rows == ()
+
+
 def test_values_equal_those_of_a_query(client):
     sql = "SELECT ? AS a, ? AS b, ? AS c, ? AS d, CAST(? AS DATETIME) AS e, ? AS f, NULL AS g, 1 AS g, TRUE AS h"
     values = [2**63 - 1, Decimal("1.50"), b"\0\xff", "é\n\n\u2028", datetime(2026, 1, 31, tzinfo=UTC), 0.1]

@@ -169,6 +169,26 @@ for line in sys.stdin:
     assert total(client, name, name, since) == (1, False)
 
 
+def test_sigterm_reaches_its_handler_only_once_the_query_is_empty(client, name, prelude):
+    client.push(f"{name}_proxy/a", name, [{"address": "own"}, {"address": "other"}])
+    program = f"""
+import signal
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+query = "SELECT node_id FROM last_known.{name} WHERE address = ?"
+new_node().start(wait=30).withdraw_on_sigterm(600, until_empty=query, parameters=["own"])
+print()
+sys.stdin.read()
+"""
+    with python("-c", prelude + program) as process:
+        process.stdout.readline()
+        process.terminate()
+        until(lambda: statuses(client, name) == {"a": "stopped"})
+        time.sleep(2)
+        assert process.poll() is None
+        client.push(f"{name}_proxy/a", name, [{"address": "other"}])
+        assert process.wait(WAIT_TIMEOUT_S) == 0
+
+
 @pytest.mark.parametrize("start", [START, "node = new_node()\n"], ids=["running", "idle"])
 def test_sigterm_without_a_handler_still_ends_the_process(client, name, run_program, start):
     is_running = start == START

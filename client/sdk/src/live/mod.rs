@@ -110,7 +110,11 @@ impl<T: Send + Sync + 'static> Follower<T> {
     }
 
     fn error_in(&self, latest: &Latest<T>) -> Option<Error> {
-        latest.error.clone().or_else(|| self.latest.has_changed().is_err().then(pending::stopped))
+        latest.error.clone().or_else(|| self.stop_error())
+    }
+
+    fn stop_error(&self) -> Option<Error> {
+        self.latest.has_changed().is_err().then(pending::stopped)
     }
 
     /// Waits until there is a result. After 3 seconds without a quorum, that is one which is not current.
@@ -144,18 +148,38 @@ impl<T: Send + Sync + 'static> Follower<T> {
         })
     }
 
+    /// Waits for a current result without rows that includes the write with this revision. A stopping process can thus
+    /// wait until no proxy lists it. After a timeout, [`Follower::get`] has the rows that remain.
+    pub fn wait_until_empty(&self, revision: u64, timeout: Duration) -> PendingResult<T> {
+        let confirmation = self.wait_for_revision(revision, timeout);
+        let is_awaited =
+            move |result: &LiveResult<T>| result.revision >= revision && result.rows.is_empty() && result.is_current();
+        let arrival = self.clone().wait_until(timeout, is_awaited);
+        PendingResult::spawn(&self.runtime, async move {
+            let _confirmation = confirmation;
+            arrival.await
+        })
+    }
+
     async fn wait_until(
         mut self,
         timeout: Duration,
-        is_awaited: impl Fn(&LiveResult<T>) -> bool,
+        is_awaited: impl Fn(&LiveResult<T>) -> bool + Sync,
     ) -> Result<LiveResult<T>, Error> {
-        let arrival = self.latest.wait_for(move |latest| latest.result.as_ref().is_some_and(&is_awaited));
-        let has_arrived = matches!(tokio::time::timeout(timeout, arrival).await, Ok(Ok(_)));
+        let mut awaited = None;
+        let arrival = self.latest.wait_for(|latest| {
+            let result = latest.result.clone().map(|result| LiveResult { error: latest.error.clone(), ..result });
+            awaited = result.filter(&is_awaited);
+            awaited.is_some()
+        });
+        // Only the result matters, and a failure leaves none.
+        drop(tokio::time::timeout(timeout, arrival).await);
         let late = || Error::Deadline {
             timeout,
             last: "the awaited result has not arrived".into(),
             cause: DiagnosticCode::Timeout,
         };
-        self.get().filter(|_| has_arrived).ok_or_else(|| self.error().unwrap_or_else(late))
+        let result = awaited.ok_or_else(|| self.error().unwrap_or_else(late))?;
+        Ok(LiveResult { error: result.error.clone().or_else(|| self.stop_error()), ..result })
     }
 }

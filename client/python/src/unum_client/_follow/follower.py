@@ -61,9 +61,14 @@ class Follower(AttributeHint, Generic[_T_co]):
 
     def wait_for_revision(self, revision: int, timeout: float | timedelta) -> LiveResult[_T_co] | None:
         """Waits until the result includes the write at `revision`, whether or not that write changed it."""
-        if not isinstance(revision, int):
-            raise InterfaceError(f"invalid revision {revision!r:.100}; pass node.push_now(), or a push's revision")
-        return self._subscription.wait_for_revision(revision, _seconds(timeout))
+        return self._subscription.wait_for_revision(_revision(revision), _seconds(timeout))
+
+    def wait_until_empty(self, revision: int, timeout: float | timedelta) -> LiveResult[_T_co] | None:
+        """Waits for a current result without rows that includes the write at `revision`.
+
+        A stopping process can thus wait until no proxy lists it. After a timeout, `get` has the rows that remain.
+        """
+        return self._subscription.wait_until_empty(_revision(revision), _seconds(timeout))
 
     def close(self) -> None:
         """Stops following, from any thread and without blocking. `get` then returns the last rows, with an error."""
@@ -77,6 +82,12 @@ class Follower(AttributeHint, Generic[_T_co]):
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a follower cannot be pickled or copied; call follow in each process")
+
+
+def _revision(revision: int) -> int:
+    if not isinstance(revision, int):
+        raise InterfaceError(f"invalid revision {revision!r:.100}; pass node.push_now(), or a push's revision")
+    return revision
 
 
 def _seconds(timeout: float | timedelta) -> float:

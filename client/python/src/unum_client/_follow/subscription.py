@@ -108,6 +108,12 @@ class Subscription:
                 break
         return result
 
+    def wait_until_empty(self, revision: int, timeout_s: float) -> LiveResult[Any] | None:
+        deadline = time.monotonic() + timeout_s
+        if not self.wait_for_revision(revision, timeout_s):
+            return None
+        return self.wait(lambda result: result.is_current and not result.rows, deadline - time.monotonic())
+
     def _is_own(self, cluster: str | None) -> bool:
         return self._request.transport().cluster in (None, cluster)
 

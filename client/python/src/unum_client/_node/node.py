@@ -8,6 +8,7 @@ import os
 import re
 import ssl
 import threading
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import timedelta
 from pathlib import Path
@@ -15,7 +16,7 @@ from typing import Any, Self, TypeVar, overload
 
 from .._built_in_tables import is_built_in
 from .._client import TIMEOUT_S, Client, Result, follow_request
-from .._follow import Follower
+from .._follow import Follower, Request
 from .._transport import Transport
 from .._values import Row
 from ..errors import InterfaceError, OtherClusterError, ProgrammingError
@@ -46,6 +47,9 @@ TABLES_MAX = 62
 DECLARING_TABLES_MAX = TABLES_MAX - 1
 INTERVAL_MIN_S, INTERVAL_MAX_S = 0.1, 3600
 WAIT_MAX_S = 3600
+DRAIN_S = 1
+# Below the 30 seconds after which Kubernetes and gunicorn kill a process.
+DRAIN_WITH_QUERY_S = 25
 LOOP_TIMEOUT_MIN_S = 0.1
 
 # The publishers that this process has started and not yet stopped.
@@ -253,20 +257,45 @@ class Node:
             return publisher.status()
         return NodeStatus(id=self._options.id, error="the node is not running in this process")
 
-    def withdraw_on_sigterm(self, drain: float | timedelta = 1) -> Self:
+    def withdraw_on_sigterm(
+        self,
+        drain: float | timedelta | None = None,
+        *,
+        until_empty: str | None = None,
+        parameters: Sequence[object] = (),
+    ) -> Self:
         """Makes SIGTERM turn the node `stopped` at once, and reach its present handler only `drain` later.
 
         A server thus leaves the results before it closes its port, and the last push still counts the requests in
         between. Call it after the server has set its handler. Outside the main thread, it has no effect.
+
+        With the query `until_empty`, the wait ends as soon as that has no rows. `drain` is 1 second by default, and 25
+        with a query.
         """
-        DelayedSigterm(self._withdraw, _seconds("drain", drain, 0, WAIT_MAX_S)).install()
+        default_s = DRAIN_S if until_empty is None else DRAIN_WITH_QUERY_S
+        drain_s = _seconds("drain", default_s if drain is None else drain, 0, WAIT_MAX_S)
+        request = None
+        if until_empty is not None:
+            request = follow_request(until_empty, parameters, None, TIMEOUT_S, self._transport)
+        DelayedSigterm(lambda: self._withdraw(drain_s, request)).install()
         return self
 
-    def _withdraw(self) -> bool:
-        """Returns whether the node was running."""
-        if publisher := self._running():
-            publisher.withdraw()
-        return publisher is not None
+    def _withdraw(self, drain_s: float, request: Request | None) -> None:
+        publisher = self._running()
+        if not publisher:
+            return
+        is_withdrawn = publisher.withdraw()
+        # While the node is still in results, a proxy may add it at any time.
+        if not request or not is_withdrawn:
+            time.sleep(drain_s)
+            return
+
+        # A new follower's first current result includes the withdrawal.
+        with Follower[Row](request) as follower:
+            if not follower.wait_until_empty(0, drain_s):
+                latest = follower.get()
+                cause = follower.error or f"the query still returns {latest.rows if latest else None!r:.500}"
+                _LOG.warning("the drain has timed out after %g s: %s", drain_s, cause)
 
     def stop(self) -> None:
         """Stops publishing and releases the lease, within `stop_timeout`. The interpreter's exit does the same.

@@ -212,8 +212,8 @@ class Publisher:
             else:
                 self._request_push()
 
-    def withdraw(self) -> None:
-        """Turns the node `stopped`, but keeps its epoch for the last push."""
+    def withdraw(self) -> bool:
+        """Turns the node `stopped`, but keeps its epoch for the last push. Returns false if that has failed."""
         with self._changed:
             self._is_withdrawn = True
 
@@ -224,8 +224,10 @@ class Publisher:
                 lease.release(remove=False, deadline=self._release_deadline(deadline))
         except Error as error:
             self._problems.warn(f"cannot withdraw; the node leaves the results after its TTL: {describe(error)}")
+            return False
         finally:
             self._presence.drop()
+        return True
 
     def _release_deadline(self, deadline: float) -> float:
         return min(deadline, time.monotonic() + OUTAGE_RELEASE_TIMEOUT_S) if self._is_in_outage else deadline

@@ -12,11 +12,10 @@ RESEND_PAUSE_S = 0.5
 
 
 class DelayedSigterm:
-    """A signal handler that calls `withdraw`, waits for `drain_s`, and only then invokes the previous handler."""
+    """A signal handler that calls `withdraw` on another thread, and invokes the previous handler when it returns."""
 
-    def __init__(self, withdraw: Callable[[], bool], drain_s: float) -> None:
+    def __init__(self, withdraw: Callable[[], None]) -> None:
         self._withdraw = withdraw
-        self._drain_s = drain_s
         self._previous = signal.getsignal(signal.SIGTERM)
         self._pid = os.getpid()
         self._has_received = self._has_drained = self._has_passed_on = False
@@ -56,8 +55,7 @@ class DelayedSigterm:
     def _drain(self) -> None:
         self._received.wait()
         try:
-            if self._withdraw():
-                time.sleep(self._drain_s)
+            self._withdraw()
         finally:
             self._has_drained = True
             self._signal_main_thread()
