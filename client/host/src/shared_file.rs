@@ -30,6 +30,11 @@ const SLOW_DISK_BYTES_PER_S: u64 = 32 * 1024 * 1024;
 /// Buffer size for copying extended attributes.
 const ATTRIBUTES_BYTES_MAX: usize = 64 * 1024;
 
+/// The most files in a listing.
+const LISTED_MAX: usize = 1000;
+
+const UNEXPECTED_REPLY: &str = "internal error: unexpected reply from the file helper process";
+
 /// A file that other programs may also write, accessed through a helper process.
 #[derive(Debug)]
 pub struct SharedFile {
@@ -73,13 +78,27 @@ impl SharedFile {
     /// # Errors
     /// Fails if the file is missing, too large, being written or unresponsive. The message starts with the path.
     pub async fn read(&mut self, known: Option<Stamp>) -> Result<Option<Contents>, String> {
-        let question = FileRequest::Read { path: self.path.clone(), known, bytes_max: self.bytes_max };
-        match self.ask(question).await? {
+        self.read_at(&self.path.clone(), known).await
+    }
+
+    /// Like [`Self::read`], for another file. It shares this one's helper process and size limit.
+    #[doc(hidden)]
+    pub async fn read_at(&mut self, path: &Path, known: Option<Stamp>) -> Result<Option<Contents>, String> {
+        let question = FileRequest::Read { path: path.to_owned(), known, bytes_max: self.bytes_max };
+        match self.ask(path, question).await? {
             FileResponse::Same => Ok(None),
             FileResponse::Read(contents) => Ok(Some(contents)),
-            FileResponse::Replaced(_) => {
-                Err(self.path_error("internal error: unexpected reply from the file helper process"))
-            }
+            _ => Err(path_error(path, UNEXPECTED_REPLY)),
+        }
+    }
+
+    /// Lists the files with this extension that are not hidden. A directory that does not exist has none.
+    #[doc(hidden)]
+    pub async fn list(&mut self, directory: &Path, extension: &str) -> Result<Vec<PathBuf>, String> {
+        let question = FileRequest::List { directory: directory.to_owned(), extension: extension.to_owned() };
+        match self.ask(directory, question).await? {
+            FileResponse::Listed(paths) => Ok(paths),
+            _ => Err(path_error(directory, UNEXPECTED_REPLY)),
         }
     }
 
@@ -90,11 +109,9 @@ impl SharedFile {
     /// the file may still have been replaced.
     pub async fn replace(&mut self, read: &Contents, bytes: Vec<u8>) -> Result<Stamp, String> {
         let question = FileRequest::Replace { path: self.path.clone(), before: read.clone(), bytes };
-        match self.ask(question).await? {
+        match self.ask(&self.path.clone(), question).await? {
             FileResponse::Replaced(stamp) => Ok(stamp),
-            FileResponse::Same | FileResponse::Read(_) => {
-                Err(self.path_error("internal error: unexpected reply from the file helper process"))
-            }
+            _ => Err(path_error(&self.path, UNEXPECTED_REPLY)),
         }
     }
 
@@ -105,17 +122,17 @@ impl SharedFile {
         self.helper.hangs().is_some()
     }
 
-    async fn ask(&mut self, question: FileRequest) -> Result<FileResponse, String> {
+    async fn ask(&mut self, path: &Path, question: FileRequest) -> Result<FileResponse, String> {
         let answer = self
             .helper
             .ask(&question, RESPONSE_TIMEOUT + Duration::from_secs(self.bytes_max / SLOW_DISK_BYTES_PER_S))
             .await;
-        answer.map_err(|silence| self.path_error(silence))?.map_err(|why| self.path_error(why))
+        answer.map_err(|silence| path_error(path, silence))?.map_err(|why| path_error(path, why))
     }
+}
 
-    fn path_error(&self, why: impl std::fmt::Display) -> String {
-        format!("{}: {why}", self.path.display())
-    }
+fn path_error(path: &Path, why: impl std::fmt::Display) -> String {
+    format!("{}: {why}", path.display())
 }
 
 /// The helper process that reads and replaces files.
@@ -135,6 +152,10 @@ pub(crate) enum FileRequest {
         #[serde(with = "as_bytes")]
         bytes: Vec<u8>,
     },
+    List {
+        directory: PathBuf,
+        extension: String,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -142,6 +163,7 @@ pub(crate) enum FileResponse {
     Same,
     Read(Contents),
     Replaced(Stamp),
+    Listed(Vec<PathBuf>),
 }
 
 impl Kind for FileHelper {
@@ -162,8 +184,32 @@ impl Kind for FileHelper {
                 read_until_stable(|| look(&path, bytes_max)).map(FileResponse::Read)
             }
             FileRequest::Replace { path, before, bytes } => replace(&path, &before, &bytes).map(FileResponse::Replaced),
+            FileRequest::List { directory, extension } => list(&directory, &extension)
+                .map(FileResponse::Listed)
+                .map_err(|error| format!("the directory cannot be read: {}", io_error::explain_at(&directory, &error))),
         }
     }
+}
+
+fn list(directory: &Path, extension: &str) -> std::io::Result<Vec<PathBuf>> {
+    let entries = match directory.read_dir() {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+
+    let mut paths = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+        if is_hidden || entry.path().extension().is_none_or(|found| found != extension) {
+            continue;
+        }
+        if paths.len() == LISTED_MAX {
+            return Err(std::io::Error::other(format!("it has more than {LISTED_MAX} .{extension} files")));
+        }
+        paths.push(entry.path());
+    }
+    Ok(paths)
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> String {

@@ -84,6 +84,16 @@ pub(crate) trait Engine: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Whether the source reads a server, as opposed to a command or a file.
+    fn has_server(&self) -> bool {
+        true
+    }
+
+    /// Whether the source is a health check. Its reading is empty, and a failed one is a result.
+    fn is_check(&self) -> bool {
+        false
+    }
+
     /// What to do about a timeout, if the cause cannot be the network.
     fn timeout_remedy(&self) -> Option<&'static str> {
         None
@@ -93,11 +103,6 @@ pub(crate) trait Engine: fmt::Debug + Send + Sync {
 impl dyn Engine {
     pub(crate) fn reads(&self, key: &str) -> bool {
         self.keys().contains(&key)
-    }
-
-    /// Whether the source reads a server, as opposed to a command or a file.
-    pub(crate) fn has_server(&self) -> bool {
-        self.reads("url")
     }
 
     /// Checks that collectors can run under this account.

@@ -2,6 +2,7 @@
 //! privileges that it needs. The other layers see only [`Engine`] and [`Database`].
 
 pub(crate) mod address;
+mod check;
 mod database;
 pub(crate) mod detect;
 mod engine;
@@ -43,6 +44,7 @@ pub(crate) static ALL: &[&dyn Engine] = &[
     &text::CommandEngine,
     &text::FileEngine,
     &pprof::PprofEngine,
+    &check::CheckEngine,
 ];
 
 pub(crate) fn of(kind: Kind) -> &'static dyn Engine {

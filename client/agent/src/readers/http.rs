@@ -53,6 +53,7 @@ pub(crate) struct Http {
     flag: Option<&'static str>,
     /// Whether it fetches profiles, which are compressed and count toward the cost budget.
     reads_profiles: bool,
+    response_bytes_max: usize,
 }
 
 #[derive(Clone)]
@@ -138,6 +139,7 @@ impl Http {
             tls,
             flag: None,
             reads_profiles: false,
+            response_bytes_max: RESPONSE_BYTES_MAX,
         })
     }
 
@@ -150,7 +152,12 @@ impl Http {
     pub(crate) fn for_profiles(self, directory: &str) -> Self {
         let prefix = self.base.split(directory).next().unwrap_or_default();
         let base = format!("{prefix}{directory}");
-        Self { base, reads_profiles: true, ..self }
+        Self { base, reads_profiles: true, ..self.with_limit(PROFILE_BYTES_MAX) }
+    }
+
+    /// Sets the size limit of a response.
+    pub(crate) fn with_limit(self, response_bytes_max: usize) -> Self {
+        Self { response_bytes_max, ..self }
     }
 
     /// Lowers the timeout of each request to `limit`.
@@ -221,14 +228,14 @@ impl Http {
             .body(Full::new(Bytes::from(body)))
             .map_err(|e| request_error(&e))?;
         let answer = match &self.tls {
-            None => self.metered(exchange(TokioIo::new(stream), request, self.reads_profiles)).await,
+            None => self.metered(exchange(TokioIo::new(stream), request, self)).await,
             Some(TlsClient(config)) => {
                 let name = ServerName::try_from(bare.to_owned()).map_err(|e| request_error(&e))?;
                 let stream = TlsConnector::from(Arc::clone(config))
                     .connect(name, stream)
                     .await
                     .map_err(|e| request_error(&e))?;
-                self.metered(exchange(TokioIo::new(stream), request, self.reads_profiles)).await
+                self.metered(exchange(TokioIo::new(stream), request, self)).await
             }
         };
         answer.map_err(|why| request_error(&why))
@@ -245,7 +252,7 @@ fn describe(error: &hyper::Error) -> String {
     text
 }
 
-async fn exchange<S>(stream: S, request: Request<Full<Bytes>>, is_profile: bool) -> Result<Answer, String>
+async fn exchange<S>(stream: S, request: Request<Full<Bytes>>, client: &Http) -> Result<Answer, String>
 where
     S: hyper::rt::Read + hyper::rt::Write + Unpin + Send + 'static,
 {
@@ -269,12 +276,12 @@ where
     if status == 401 && offers(b"Bearer") && !offers(b"Basic") {
         return Err(format!("status 401: the server requires a bearer token; {CUSTOM_HEADERS}"));
     }
-    let body = Limited::new(answer.into_body(), if is_profile { PROFILE_BYTES_MAX } else { RESPONSE_BYTES_MAX })
+    let body = Limited::new(answer.into_body(), client.response_bytes_max)
         .collect()
         .await
         .map_err(|e| format!("cannot read the response: {e}"))?;
     let body = body.to_bytes();
-    if status == 200 && !is_profile && body.starts_with(GZIP_MAGIC) {
+    if status == 200 && !client.reads_profiles && body.starts_with(GZIP_MAGIC) {
         return Err(
             "the response is compressed; disable that, or run curl -fsS --compressed URL in a command source".into()
         );

@@ -8,6 +8,7 @@ use unum_host::Program;
 use unum_sdk::{Error, NodeKey};
 
 use super::discovery::Membership;
+use super::drop_ins::Merged;
 use super::manifest::Manifest;
 use super::poll::{self, Numbered};
 use super::{settings, warnings};
@@ -27,11 +28,16 @@ pub type Print = fn(&str) -> Result<(), Error>;
 pub async fn run(manifest: &Manifest, program: &Program, print: Print) -> Result<(), Error> {
     let mut sources: Vec<Numbered> = Vec::new();
     let mut failing = 0;
-    if manifest.file.nodes.is_empty() {
+    let Merged { nodes, problems } = manifest.drop_ins.merge(&manifest.file.nodes);
+    for why in problems {
+        failing += 1;
+        print(&format!("FAILS: {why}"))?;
+    }
+    if nodes.is_empty() {
         let path = manifest.shared.path().display();
         tracing::warn!("{path} has no nodes; run `unum database add URL`, or pass --config PATH");
     }
-    for declared in &manifest.file.nodes {
+    for declared in &nodes {
         warnings::of_node(declared).iter().for_each(|warning| tracing::warn!("{warning}"));
         let mut membership = Membership::default();
         if declared.discover

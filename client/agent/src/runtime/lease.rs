@@ -4,20 +4,22 @@ use std::path::Path;
 use std::time::Duration;
 
 use unum_host::{Program, SharedFile};
-use unum_sdk::{Client, Error, NodeDescription, OwnInstance, Publisher, state_directory};
+use unum_sdk::{Client, Error, NodeDescription, OwnInstance, Publisher, TableSnapshot, state_directory};
 
 use super::push_loop::TTL_INTERVALS;
 
 /// The minimum default TTL of a continuously published node, long enough to survive a failover.
 pub const LIVE_TTL_MIN: Duration = Duration::from_secs(10);
 
-/// The publishing command. `unum agent` and `unum push` are distinct publishers even for the same node.
+/// The publishing command. Two commands are distinct publishers even for the same node.
 #[derive(Debug, Clone, Copy)]
 pub enum Kind {
     /// `unum agent`.
     Agent,
     /// `unum push`.
     Push,
+    /// `unum render`.
+    Render,
 }
 
 /// How long a stopping publisher tries to release its lease.
@@ -53,6 +55,7 @@ pub fn publisher(
     let kind = match kind {
         Kind::Agent => "agent",
         Kind::Push => "push",
+        Kind::Render => "render",
     };
     let file = format!("{kind}-{}-{}.instance", key.node_type, key.id);
     let instance = match (state_dir, state_directory()) {
@@ -78,9 +81,9 @@ pub fn publisher(
 }
 
 /// Marks the node as retired, so that its absence raises no alert. Failures are only logged.
-pub(super) async fn retire(publisher: &mut Publisher) {
+pub(super) async fn retire(publisher: &mut Publisher, tables: Vec<TableSnapshot>) {
     publisher.set_label(NodeDescription::RETIRED_LABEL, "true".to_owned());
-    let why = match tokio::time::timeout(RETIRE_TIMEOUT, publisher.push(Vec::new())).await {
+    let why = match tokio::time::timeout(RETIRE_TIMEOUT, publisher.push(tables)).await {
         Ok(Ok(_)) => return,
         Ok(Err(error)) => error.to_string(),
         Err(_) => "timed out".to_owned(),

@@ -15,6 +15,8 @@ use unum_proto::schemas::evidence::{EVENTS, LOG, PLANS};
 use unum_proto::text::decode;
 use unum_sdk::{Error, NodeKey};
 
+use super::checks;
+use super::drop_ins::{DropIns, Merged};
 use super::poll::Numbered;
 use crate::engines::{Engine, remedies};
 use crate::readers::budget::Budget;
@@ -92,6 +94,7 @@ pub struct Manifest {
     pub(super) shared: SharedFile,
     pub(super) stamp: Stamp,
     pub(super) file: File,
+    pub(super) drop_ins: DropIns,
 }
 
 impl Manifest {
@@ -104,13 +107,26 @@ impl Manifest {
         })?;
         let contents = contents.ok_or_else(|| invalid("internal error: the first read returned no contents"))?;
         warn_of_readers(path, &contents.bytes);
-        Ok(Self { shared, stamp: contents.stamp, file: File::parse(&contents.bytes).map_err(|why| invalid(&why))? })
+        let file = File::parse(&contents.bytes).map_err(|why| invalid(&why))?;
+
+        let mut drop_ins = DropIns::default();
+        drop_ins.refresh(&mut shared, program).await;
+        Ok(Self { shared, stamp: contents.stamp, file, drop_ins })
     }
 
-    /// Fails if the file defines no node.
+    /// The nodes of the file and of its directory.
+    pub(super) fn declared(&self) -> Vec<NodeSpec> {
+        self.drop_ins.merge(&self.file.nodes).nodes
+    }
+
+    /// Fails if no file defines a node.
     pub fn require_nodes(self) -> Result<Self, Error> {
         let why = "no nodes are defined; add a [[node]] section with type and id, or run `unum database add`";
-        if self.file.nodes.is_empty() { Err(self.error(why)) } else { Ok(self) }
+        let Merged { nodes, problems } = self.drop_ins.merge(&self.file.nodes);
+        if !nodes.is_empty() {
+            return Ok(self);
+        }
+        Err(problems.into_iter().next().map_or_else(|| self.error(why), Error::Refused))
     }
 
     /// The replica addresses in the file.
@@ -126,7 +142,7 @@ impl Manifest {
     /// The declared nodes.
     pub fn nodes(&self) -> impl Iterator<Item = NodeKey> {
         // Parsing has validated the names.
-        self.file.nodes.iter().flat_map(NodeSpec::key)
+        self.declared().into_iter().flat_map(|node| node.key())
     }
 
     pub(super) fn error(&self, why: &str) -> Error {
@@ -136,7 +152,7 @@ impl Manifest {
 
 /// Warns if the file contains a URL with a password and is readable by other users.
 #[cfg(unix)]
-fn warn_of_readers(path: &Path, text: &[u8]) {
+pub(super) fn warn_of_readers(path: &Path, text: &[u8]) {
     use std::os::unix::fs::PermissionsExt;
     let has_password = decode(text).unwrap_or_default().lines().any(|line| {
         let parts = line.split_once("://").and_then(|(_, rest)| rest.split_once('@'));
@@ -153,7 +169,7 @@ fn warn_of_readers(path: &Path, text: &[u8]) {
 }
 
 #[cfg(not(unix))]
-fn warn_of_readers(_path: &Path, _text: &[u8]) {}
+pub(super) fn warn_of_readers(_path: &Path, _text: &[u8]) {}
 
 impl File {
     /// Parses a running agent's file. Without [`HEADER`], it must have a node, so that a truncated file or a failed
@@ -237,6 +253,9 @@ impl NodeSpec {
         let hosts = PUBLISHED_TABLES.iter().map(|table| table.name).filter(|_| self.host);
         let mut filled: BTreeMap<String, String> =
             own.chain(hosts).map(|table| (table.to_owned(), "the agent".to_owned())).collect();
+        if self.sources.iter().any(|spec| spec.engine().is_check()) {
+            filled.insert(checks::TABLE.to_owned(), "a check".to_owned());
+        }
         let mut numbered = Vec::new();
         for (number, spec) in self.sources.iter().enumerate() {
             let engine = spec.engine();

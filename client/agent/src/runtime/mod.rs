@@ -1,17 +1,20 @@
 //! The runtime of `unum agent`.
 //!
-//! `supervisor` runs the nodes declared in `agent.toml` (`manifest`). Each node holds a `lease` on its name and has a
-//! `push_loop` that publishes the tables its feeds collect (`host`, `source`, `command_table`). `config`, `config_file`
-//! and `settings` apply `SET CONFIG` changes, `kill` handles `KILL … ON NODE`, and `collectors` runs users' queries.
+//! `supervisor` runs the nodes declared in `agent.toml` (`manifest`) and `agent.d` (`drop_ins`). Each node holds a
+//! `lease` on its name and has a `push_loop` that publishes the tables its feeds collect (`host`, `source`, `checks`,
+//! `command_table`). `config`, `config_file` and `settings` apply `SET CONFIG` changes, `kill` handles
+//! `KILL … ON NODE`, and `collectors` runs users' queries.
 
 mod capabilities;
 pub mod check;
+mod checks;
 mod cluster;
 mod collectors;
 pub mod command_table;
 pub mod config;
 mod config_file;
 mod discovery;
+mod drop_ins;
 mod feed;
 pub mod file_problem;
 pub mod host;

@@ -49,6 +49,8 @@ pub struct Node {
     subscription: Option<Subscription>,
     /// Tasks that start once the agent holds the lease.
     deferred: Vec<Deferred>,
+    /// What the node pushes last if it is retired.
+    farewell: Vec<TableSnapshot>,
 }
 
 /// Subscribes to the node's `SET CONFIG` requests.
@@ -82,6 +84,7 @@ impl Node {
             subscribe,
             subscription,
             deferred,
+            farewell: Vec::new(),
         }
     }
 
@@ -108,6 +111,11 @@ impl Node {
     /// Runs a task from the moment the agent holds the node's lease until the node stops.
     pub(super) fn when_registered(&mut self, task: impl FnOnce(&Publisher) -> BoxFuture<'static, ()> + Send + 'static) {
         self.deferred.push(Box::new(task));
+    }
+
+    /// Pushes this table if the node is retired.
+    pub(super) fn when_retired(&mut self, table: TableSnapshot) {
+        self.farewell.push(table);
     }
 
     /// Includes the problem of the agent's file in each push.
@@ -144,7 +152,7 @@ impl Node {
         self.subscription = None;
         self.feeds.clear();
         if retired.is_cancelled() {
-            retire(&mut self.publisher).await;
+            retire(&mut self.publisher, self.farewell).await;
         }
         release(&mut self.publisher).await;
         Ok(())

@@ -1,7 +1,7 @@
 //! Supervisor of the nodes and sources declared by `unum agent --config agent.toml`.
 //!
-//! The file is reloaded when it changes and on SIGHUP. Nodes whose definition is unchanged keep running. If the file is
-//! invalid, the error is logged and published, and all existing nodes keep running.
+//! The file and those in its directory are reloaded when they change and on SIGHUP. Nodes whose definition is unchanged
+//! keep running. If a file is invalid, the error is logged and published, and all existing nodes keep running.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,6 +18,7 @@ use unum_sdk::{Client, Error, NodeDescription, NodeKey, state_directory};
 
 use super::cluster::{self, Common};
 use super::discovery::Discoveries;
+use super::drop_ins::Merged;
 use super::feed::RefreshTrigger;
 use super::file_problem::FileProblem;
 use super::manifest::{File, Manifest, NodeSpec, interval};
@@ -25,7 +26,7 @@ use super::poll::Numbered;
 use super::push_loop::{Node, ttl_of};
 use super::settings::{self, Settings};
 use super::source_state::Shared;
-use super::{collectors, host, kill, node_info, source, warnings};
+use super::{checks, collectors, host, kill, node_info, source, warnings};
 use crate::config::SettableKeys;
 use crate::runtime::lease::{Kind, publisher, state_answers};
 
@@ -50,7 +51,7 @@ struct Running {
 /// Publishes the nodes of the file until `end` completes. `state_dir` applies unless the file has one. Settings must
 /// be allowed by both `keys` and the file.
 pub async fn run(
-    Manifest { mut shared, stamp: mut known, file }: Manifest,
+    Manifest { mut shared, stamp: mut known, file, mut drop_ins }: Manifest,
     client: Client,
     state_dir: Option<PathBuf>,
     keys: SettableKeys,
@@ -82,13 +83,14 @@ pub async fn run(
     };
     log_warnings(&file);
     let mut nodes = BTreeMap::new();
-    let (mut declared, mut discoveries) = (file.nodes.clone(), Discoveries::default());
-    let mut applied = discoveries.nodes(&declared);
+    let (mut own, mut discoveries) = (file.nodes.clone(), Discoveries::default());
+    let mut applied = discoveries.nodes(&drop_ins.merge(&own).nodes);
     apply(&applied, Omitted::Stop, &common, &mut nodes).await.map_err(to_error)?;
     tracing::info!(nodes = nodes.len(), file = %path.display(), "agent started");
     let mut ticks = tokio::time::interval(WATCH_INTERVAL);
     // Why the contents that were last read are not in effect.
     let mut rejection: Option<String> = None;
+    let mut logged_problems = Vec::<String>::new();
     let ended = loop {
         let is_asked = tokio::select! {
             _ = &mut end => break Ok(()),
@@ -96,13 +98,16 @@ pub async fn run(
             () = hangups.next() => true,
             _ = ticks.tick() => false,
         };
+        let has_new_drop_ins = drop_ins.refresh(&mut shared, program).await;
         let mut read_error = None;
         match shared.read(Some(known)).await {
             Ok(Some(contents)) => {
                 // Record the stamp whatever the contents, so that the file is not parsed again until it changes.
                 known = contents.stamp;
                 let mut needs_restart = false;
-                let result = match File::parse_reloaded(&contents.bytes) {
+                let may_be_empty = own.iter().all(|node| drop_ins.defines(node));
+                let parse = if may_be_empty { File::parse } else { File::parse_reloaded };
+                let result = match parse(&contents.bytes) {
                     Ok(changed) => {
                         log_warnings(&changed);
                         needs_restart = changed.endpoints != file.endpoints
@@ -111,8 +116,8 @@ pub async fn run(
                         if needs_restart {
                             tracing::warn!("{NEEDS_RESTART}; reloading only the nodes");
                         }
-                        let specs = discoveries.nodes(&changed.nodes);
-                        apply(&specs, Omitted::Retire, &common, &mut nodes).await.map(|()| declared = changed.nodes)
+                        let specs = discoveries.nodes(&drop_ins.merge(&changed.nodes).nodes);
+                        apply(&specs, Omitted::Retire, &common, &mut nodes).await.map(|()| own = changed.nodes)
                     }
                     Err(why) => Err(why),
                 };
@@ -130,12 +135,18 @@ pub async fn run(
                 read_error = Some(why);
             }
         }
-        let problem = read_error.or_else(|| rejection.clone());
+        let Merged { nodes: declared, problems } = drop_ins.merge(&own);
+        for why in problems.iter().filter(|why| !logged_problems.contains(why)) {
+            tracing::error!(why, "a file of the configuration is not in effect");
+        }
+        let problem = read_error.or_else(|| rejection.clone()).or_else(|| problems.first().cloned());
+        logged_problems = problems;
         common.file_problem.set(problem.map(|why| format!("the agent's file is not in effect: {why}")));
         discoveries.supervise(&declared);
         let wanted = discoveries.nodes(&declared);
         if wanted != applied {
-            log_failure(apply(&wanted, Omitted::Stop, &common, &mut nodes).await.map(|()| applied = wanted), &path);
+            let omitted = if has_new_drop_ins { Omitted::Retire } else { Omitted::Stop };
+            log_failure(apply(&wanted, omitted, &common, &mut nodes).await.map(|()| applied = wanted), &path);
         }
         if is_asked {
             tracing::info!("received SIGHUP; reloading");
@@ -255,23 +266,25 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Refresh
     let mut node = Node::with(publisher, follows_route, again.clone());
     node.report(common.file_problem.clone());
     let (shared, feeder) = (Shared::default(), node.feeder());
+    let (checks, sources): (Vec<_>, Vec<_>) = sources.iter().cloned().partition(|source| source.engine.is_check());
+    checks::start(&mut node, checks, spec.interval)?;
     if !sources.is_empty() {
         let (shared, feeder) = (shared.clone(), feeder.clone());
         let of =
-            Settings { sources: sources.to_vec(), shared, feeder, keys: common.config_keys.clone(), is_cluster: false };
+            Settings { sources: sources.clone(), shared, feeder, keys: common.config_keys.clone(), is_cluster: false };
         settings::start(&mut node, of, common).map_err(Error::Refused)?;
     }
     kill::start(&mut node, spec, &common.program).map_err(Error::Refused)?;
-    collectors::start(&mut node, sources);
+    collectors::start(&mut node, &sources);
     let (others, clusters) = mpsc::channel(1);
-    for source in sources {
+    for source in &sources {
         source.source.use_column_types(node.column_types());
         node.feed(source::feed(source.clone(), shared.clone(), feeder.clone(), others.clone()));
     }
-    node.feed(cluster::publish(clusters, sources.to_vec(), common.clone()));
+    node.feed(cluster::publish(clusters, sources.clone(), common.clone()));
     let database = node_info::Database { process: ProcessWatch::new(&common.program), shared };
     if spec.host {
-        let has_database = sources.iter().any(|source| source.spec.url.is_some());
+        let has_database = sources.iter().any(|source| source.spec.url.is_some() && source.engine.has_server());
         let mut tables = HostTables::new(&common.program, PROCESSES_DEFAULT);
         if spec.command_lines {
             tables = tables.with_command_lines();

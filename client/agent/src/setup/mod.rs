@@ -16,5 +16,5 @@ pub use self::administrator::{ADMIN_PASSWORD_VARIABLE, Administrator};
 pub use self::allow::{AllowArgs, Terminal, allow};
 pub use self::edit::{AgentFile, Entry};
 pub use self::service::Service;
-pub use self::target::{check_url, system_host_name, url_examples};
+pub use self::target::{check_url, sanitize, system_host_name, url_examples};
 pub use unum_host::identity_warnings;

@@ -28,7 +28,7 @@ pub(super) struct Target {
 }
 
 /// Replaces the characters that node IDs cannot contain.
-pub(super) fn sanitize(text: &str) -> String {
+pub fn sanitize(text: &str) -> String {
     let text = text.to_lowercase();
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !".-".contains(c));
     words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("_")

@@ -2,6 +2,7 @@
 
 use std::env::VarError;
 use std::fmt;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,10 @@ use unum_proto::schemas;
 
 use super::{MaskedSettings, TableSelection, wildcard};
 use crate::parsers::{Columns, Format, LinePattern, RowsPath};
+
+const INTERVAL: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(10);
+const CHECK_TIME: Duration = Duration::from_secs(1);
 
 /// The kind of a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -32,10 +37,12 @@ pub enum Kind {
     Prometheus,
     /// The output of a command.
     Command,
-    /// The contents of a file.
+    /// The contents of a file, or of an HTTP response.
     File,
     /// A Go program's heap profile.
     Pprof,
+    /// A health check over HTTP, over TCP or by a command.
+    Check,
 }
 
 impl Kind {
@@ -130,7 +137,7 @@ impl Kind {
             ],
             Self::Tikv => &["config", "metrics", "database_log", "database_events"],
             Self::Prometheus => &["metrics"],
-            Self::Command | Self::File => &[],
+            Self::Command | Self::File | Self::Check => &[],
             Self::Pprof => &["memory_consumers"],
         }
     }
@@ -148,7 +155,13 @@ impl Kind {
             Self::Command => "command",
             Self::File => "file",
             Self::Pprof => "pprof",
+            Self::Check => "check",
         }
+    }
+
+    /// The default interval and timeout.
+    fn times(self) -> (Duration, Duration) {
+        if self == Self::Check { (CHECK_TIME, CHECK_TIME) } else { (INTERVAL, TIMEOUT) }
     }
 }
 
@@ -160,7 +173,7 @@ impl fmt::Display for Kind {
 
 /// A source's configuration.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, remote = "Self")]
 pub struct SourceSpec {
     /// The kind of source.
     pub kind: Kind,
@@ -172,10 +185,10 @@ pub struct SourceSpec {
     #[serde(default)]
     pub tls: Tls,
     /// The interval between readings.
-    #[serde(default = "interval", deserialize_with = "duration")]
+    #[serde(default, deserialize_with = "duration")]
     pub interval: Duration,
     /// The timeout of one reading.
-    #[serde(default = "timeout", deserialize_with = "duration")]
+    #[serde(default, deserialize_with = "duration")]
     pub timeout: Duration,
     /// The tables to collect; by default all.
     pub tables: Option<Vec<String>>,
@@ -244,6 +257,26 @@ pub struct SourceSpec {
     pub cost_budget: Option<f64>,
     /// The account that runs the queries of `CREATE COLLECTOR`. Without it, none run.
     pub collector: Option<Account>,
+    /// The address that a check publishes. By default, it is the host and the port of its URL.
+    #[serde(rename = "address")]
+    pub checked_address: Option<String>,
+    /// The consecutive failures after which a check fails.
+    pub failures: Option<NonZeroU32>,
+}
+
+impl<'de> Deserialize<'de> for SourceSpec {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // A file cannot state a time of zero, so that stands for the kind's default.
+        let mut spec = Self::deserialize(deserializer)?;
+        let (interval, timeout) = spec.kind.times();
+        if spec.interval.is_zero() {
+            spec.interval = interval;
+        }
+        if spec.timeout.is_zero() {
+            spec.timeout = timeout;
+        }
+        Ok(spec)
+    }
 }
 
 /// Whether a source describes one member of a TiDB cluster or the whole cluster.
@@ -366,7 +399,7 @@ impl SourceSpec {
     /// The time between reads of a table that is due every `polls` polls. The poll interval is capped at its default
     /// before multiplying, but the result is at least one poll interval.
     pub(crate) fn period(&self, polls: u32) -> Duration {
-        (self.interval.min(interval()) * polls).max(self.interval)
+        (self.interval.min(INTERVAL) * polls).max(self.interval)
     }
 
     /// Whether data that is read every `polls` polls is due. Allows for polls that start slightly early or late.
@@ -376,13 +409,14 @@ impl SourceSpec {
 
     /// A source with default settings.
     pub fn new(kind: Kind) -> Self {
+        let (interval, timeout) = kind.times();
         Self {
             kind,
             url: None,
             password: None,
             tls: Tls::default(),
-            interval: interval(),
-            timeout: timeout(),
+            interval,
+            timeout,
             tables: None,
             redact: yes(),
             rows_max: None,
@@ -410,6 +444,8 @@ impl SourceSpec {
             search_path: Vec::new(),
             cost_budget: None,
             collector: None,
+            checked_address: None,
+            failures: None,
         }
     }
 
@@ -484,14 +520,6 @@ impl SourceSpec {
 
 fn is_own(ip: std::net::IpAddr) -> bool {
     ip.is_loopback() || ip == unum_host::collect::host_ip()
-}
-
-fn interval() -> Duration {
-    Duration::from_secs(5)
-}
-
-fn timeout() -> Duration {
-    Duration::from_secs(10)
 }
 
 fn cost_budget<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<f64>, D::Error> {

@@ -15,12 +15,11 @@ use super::Engine;
 use crate::config::command::Commands;
 use crate::parsers::{Columns, Existing, Options, ParseError, Parsed, Reading as TextReading};
 use crate::readers::context::Context;
+use crate::readers::http::Http;
 use crate::source::{Kind, Reading, SetOutcome, Source, SourceError, SourceSpec, TableSelection};
 
 /// Input size limit, which keeps the agent's memory use low.
 const TEXT_BYTES_MAX: usize = 8 * 1024 * 1024;
-
-const KEYS: &[&str] = &["table", "command", "path", "format", "rows", "pattern", "schema"];
 
 #[derive(Debug)]
 pub(super) struct CommandEngine;
@@ -31,7 +30,11 @@ impl Engine for CommandEngine {
     }
 
     fn keys(&self) -> &'static [&'static str] {
-        KEYS
+        &["table", "command", "path", "format", "rows", "pattern", "schema"]
+    }
+
+    fn has_server(&self) -> bool {
+        false
     }
 
     fn open(&self, spec: &SourceSpec, program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
@@ -52,7 +55,11 @@ impl Engine for FileEngine {
     }
 
     fn keys(&self) -> &'static [&'static str] {
-        KEYS
+        &["table", "command", "path", "url", "password", "tls", "format", "rows", "pattern", "schema"]
+    }
+
+    fn has_server(&self) -> bool {
+        false
     }
 
     fn open(&self, spec: &SourceSpec, program: &Program, context: Context) -> Result<Box<dyn Source>, String> {
@@ -60,11 +67,11 @@ impl Engine for FileEngine {
     }
 
     fn timeout_remedy(&self) -> Option<&'static str> {
-        Some("check the file system, or raise the source's timeout")
+        Some("check the file system or the server, or raise the source's timeout")
     }
 }
 
-/// A source that parses one table from a file or a command's output.
+/// A source that parses one table from a file, an HTTP response or a command's output.
 #[derive(Debug)]
 struct TextSource {
     table: String,
@@ -84,6 +91,7 @@ struct TextSource {
 enum From {
     Command(String, Commands),
     File(Box<Mutex<File>>),
+    Url(Box<Http>),
 }
 
 /// A file source, with the table from its last read.
@@ -105,13 +113,16 @@ impl TextSource {
                 let shared = SharedFile::new(program, path, TEXT_BYTES_MAX as u64);
                 From::File(Box::new(Mutex::new(File { shared, last: None })))
             }
+            (Kind::File, None, None) if spec.url.is_some() => {
+                From::Url(Box::new(Http::new(spec)?.with_limit(TEXT_BYTES_MAX)))
+            }
             (Kind::Command, ..) => {
                 return Err("a command source requires `command` and does not accept `path`; \
                             set only command = \"…\", or use kind = \"file\""
                     .into());
             }
             _ => {
-                return Err("a file source requires `path` and does not accept `command`; \
+                return Err("a file source requires `path` or `url`, and does not accept `command`; \
                             set only path = \"…\", or use kind = \"command\""
                     .into());
             }
@@ -151,6 +162,11 @@ impl TextSource {
                 let table = self.parsed(output, None).await;
                 self.warn_of_stderr(&stderr, matches!(&table, Ok(Some(table)) if !table.rows.is_empty()));
                 table
+            }
+            From::Url(http) => {
+                let answer = http.page().await?;
+                answer.ok()?;
+                self.parsed(answer.body.into(), None).await
             }
             From::File(known) => {
                 let File { shared: file, last } = &mut *known.lock().await;
