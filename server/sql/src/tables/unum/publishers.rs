@@ -10,14 +10,14 @@ use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
-    fn row(node: &NodeKey, publisher: &Publisher, status: &str, credentials: Option<&PublisherCredentials>) {
+    fn row(state: &State, node: &NodeKey, publisher: &Publisher, credentials: Option<&PublisherCredentials>) {
         let evidence = publisher.instance.evidence();
         let rival = publisher.rival.as_ref();
         let of_rival = rival.map(|rival| rival.instance.evidence());
     }
     "node_type": Text, "Node type" => node.node_type.as_str();
     "node_id": Text, "Node ID" => node.id.as_str();
-    "status": Text, "Lease status: live (lease is active), registered (no push yet), silent (lease expired) or released (lease released)" => status;
+    "status": Text, "Lease status: live (lease is active), registered (no push yet), silent (lease expired) or released (lease released)" => status(state, node, publisher);
     "epoch": UInt64, "Epoch of the publisher's pushes" => publisher.epoch;
     "instance": Text, "Instance ID, stable across restarts if the publisher keeps a state directory" => publisher.instance.id();
     "host": Text, "Hostname of the publisher" => evidence.host.as_str();
@@ -34,6 +34,7 @@ typed_rows! {
     "identity": Text, "Identity of the publisher, as REVOKE CERTIFICATES accepts it; NULL if unknown, or unless you have NODE_ADMIN or USER_ADMIN" => credentials.map(|credentials| credentials.who.to_string());
     "auth_method": Text, "How the identity authenticated: certificate, password, or presumed (not recorded; inferred from the node ID)" => credentials.map(|credentials| method_name(credentials.method));
     "is_authorized": Bool, "Whether those credentials can still publish the node" => credentials.map(|credentials| credentials.is_valid);
+    "has_exited": Bool, "Whether an SDK's process is known to have stopped or crashed; false if it is only silent" => state.has_stopped(node, publisher.epoch) || state.has_lapsed(node, publisher.epoch);
 }
 
 /// One row per node with a registered publisher.
@@ -53,7 +54,7 @@ pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let shows_identities = view.reader.is_authenticated && may_revoke;
     Box::new(state.publishers.iter().map(move |(node, publisher)| {
         let credentials = if shows_identities { state.publisher_credentials(node) } else { None };
-        row(node, publisher, status(state, node, publisher), credentials.as_ref())
+        row(state, node, publisher, credentials.as_ref())
     }))
 }
 
