@@ -71,6 +71,7 @@ put_assets() {
     put unum usr/share/fish/vendor_completions.d "$tree/share/completions/unum.fish"
     install -Dm644 "$tree/share/completions/unum.bash" "$stage/unum/usr/share/bash-completion/completions/unum"
     install -Dm644 "$tree/share/completions/unum.zsh" "$stage/unum/usr/share/zsh/vendor-completions/_unum"
+    put unum lib/systemd/system "$tree/etc/unum-render@.service"
     install -Dm600 -t "$stage/unum/etc" "$tree/etc/unum-agent.env"
     put unum-server usr/share/man/man1 "$man"/unumd*
     put unum-server usr/share/unum "$tree"/share/unum/*

@@ -68,6 +68,12 @@ impl Identity {
         (self.node_type, self.id) = (Some(HostName::NODE_TYPE.to_owned()), Some(host));
     }
 
+    /// Supplies the parts of the node's name that no flag specifies.
+    pub(crate) fn name_by_default(&mut self, node_type: &str, id: String) {
+        self.node_type.get_or_insert_with(|| node_type.to_owned());
+        self.id.get_or_insert(id);
+    }
+
     pub(crate) fn node(&self) -> Result<NodeKey, Error> {
         let (Some(node_type), Some(id)) = (&self.node_type, &self.id) else {
             let why = "--node-type and --id are required; name the node, as in --node-type app --id web_1\n\nFor more information, try '--help'.\n";

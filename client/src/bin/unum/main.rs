@@ -14,6 +14,7 @@ mod database;
 mod default_agent;
 mod doctor;
 mod enrollment;
+mod followed;
 mod generate;
 mod history;
 mod identity;
@@ -28,6 +29,7 @@ mod push;
 mod push_advice;
 mod push_input;
 mod push_log;
+mod render;
 mod report;
 mod rollout;
 mod service;
@@ -35,6 +37,7 @@ mod setup;
 mod sql;
 mod token;
 mod upgrade;
+mod wait;
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -120,6 +123,8 @@ enum Command {
     Agent(agent::AgentArgs),
     Push(push::PushArgs),
     Load(load::LoadArgs),
+    Render(render::RenderArgs),
+    Wait(wait::WaitArgs),
     /// Give an AI assistant read-only access over the Model Context Protocol (MCP).
     ///
     /// The assistant starts this command and uses its standard input and output; see docs/MCP.md.
@@ -193,21 +198,22 @@ fn configured_log_filter() -> Option<EnvFilter> {
 async fn start(program: Program) -> ExitCode {
     let done = |()| ExitCode::SUCCESS;
     let command = Cli::try_parse().unwrap_or_else(|error| usage::keep_corrections(error).exit()).command;
-    let filter = configured_log_filter().unwrap_or_else(|| EnvFilter::new("info"));
-    // An agent must not block on its log. For other commands, the log is part of the output and must not be dropped.
-    let log = match command {
-        Command::Agent(_) => match LogLines::to(EscapedLines(std::io::stderr())) {
-            Ok(log) => {
-                let log = log.with_journal_priorities();
-                log.take_panics();
-                Some(log)
-            }
-            Err(error) => {
-                let _ = writeln!(std::io::stderr(), "error: cannot start the logging thread: {error}");
-                return ExitCode::FAILURE;
-            }
-        },
-        _ => None,
+    // These commands report their follower's errors themselves.
+    let follows = matches!(command, Command::Render(_) | Command::Wait(_));
+    let default_filter = if follows { "info,unum_sdk::live=error" } else { "info" };
+    let filter = configured_log_filter().unwrap_or_else(|| EnvFilter::new(default_filter));
+    // A daemon must not block on its log. For other commands, the log is part of the output and must not be dropped.
+    let is_daemon = match &command {
+        Command::Agent(_) => true,
+        Command::Render(args) => args.is_daemon(),
+        _ => false,
+    };
+    let log = match is_daemon.then(|| LogLines::to(EscapedLines(std::io::stderr()))).transpose() {
+        Ok(log) => log.map(LogLines::with_journal_priorities).inspect(LogLines::take_panics),
+        Err(error) => {
+            let _ = writeln!(std::io::stderr(), "error: cannot start the logging thread: {error}");
+            return ExitCode::FAILURE;
+        }
     };
     let writer = match &log {
         Some(log) => BoxMakeWriter::new(log.clone()),
@@ -228,6 +234,8 @@ async fn start(program: Program) -> ExitCode {
         Command::Agent(args) => agent::run(args, &program).await.map(done),
         Command::Push(args) => push::run(args, &program).await.map(done),
         Command::Load(args) => load::run(args, &program).await.map(done),
+        Command::Render(args) => render::run(args).await.map(done),
+        Command::Wait(args) => wait::run(args).await.map(done),
         Command::Mcp(connection) => mcp::run(connection).await.map(done),
         Command::Bench(args) => bench::run(args, &program).await.map(done),
         Command::Setup(args) => setup::run(&args).map(done),

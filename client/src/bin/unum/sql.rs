@@ -70,8 +70,7 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
     let format = if args.csv_safe { Format::CsvSafe } else { args.format };
     let client = args.connection.open().await?.with_consistency(args.consistency).with_user(user);
     let text = if let Some(path) = file {
-        read_script(path, std::fs::File::open(path))
-            .map_err(|why| Error::Refused(format!("the file {} cannot be read: {why}", path.display())))?
+        read_script_file(path)?
     } else if !args.execute.is_empty() {
         // Each -e is a statement of its own, with or without its semicolon. The line break ends a trailing comment.
         args.execute.join("\n;\n")
@@ -92,6 +91,11 @@ pub(crate) async fn run(args: SqlArgs) -> Result<ExitCode, Error> {
         Verdict::Done => ExitCode::SUCCESS,
         Verdict::Failed { exit_code } => ExitCode::from(exit_code),
     })
+}
+
+pub(crate) fn read_script_file(path: &Path) -> Result<String, Error> {
+    read_script(path, std::fs::File::open(path))
+        .map_err(|why| Error::Refused(format!("the file {} cannot be read: {why}", path.display())))
 }
 
 /// Reads a script, and reports input of another kind. Secrets are rejected, because syntax errors would quote them.

@@ -15,6 +15,14 @@ FROM cluster_agents a JOIN nodes n ON n.node_type = a.node_type AND n.id = a.nod
 WHERE a.problem IN ('table refused', 'two publishers') AND a.message NOT LIKE 'stale: %' AND n.status <> 'removed'
 GROUP BY a.node_type, a.node_id, COALESCE(NULLIF(a.table_name, ''), a.problem);
 
+-- `unum render` declares this table stale while it cannot put its result in force.
+CREATE RULE render_failing SEVERITY CRITICAL FOR '30s'
+HINT 'A program runs with an outdated file, so a proxy may send requests to backends that are gone. See the log of unum render on that host.'
+AS SELECT a.node_type, a.node_id, 'file' AS item, SUBSTRING(a.message, 8) AS value, 'in force' AS reference,
+  n.status <> 'up' AS stale
+FROM cluster_agents a JOIN nodes n ON n.node_type = a.node_type AND n.id = a.node_id
+WHERE a.table_name = 'rendered_file' AND a.message LIKE 'stale: %' AND n.status <> 'removed';
+
 CREATE RULE disk_nearly_full SEVERITY WARNING FOR '5m'
 HINT 'Free or add disk space. Look for old logs and backups, retained WAL or binary logs, and the largest tables in cluster_table_sizes.'
 AS SELECT node_type, node_id, 'disk' AS item, CONCAT(ROUND(disk, 1), '%') AS value, '< 90%' AS reference

@@ -42,6 +42,9 @@ pub(crate) struct BenchArgs {
     /// Number of the first node, so that several processes can run one swarm (swarm).
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..100_000))]
     pub(super) first_node: u32,
+    /// Number of services. Above 0, each node publishes a passing check for one of them (swarm).
+    #[arg(long, default_value_t = 0)]
+    pub(super) services: u32,
     /// Number of tables per node, in the order node_info, processlist, bench_labels. The key-value workload adds
     /// bench_values.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=3))]

@@ -26,6 +26,9 @@ const NODE_TYPE: &str = "bench_swarm";
 /// Rows in each node's table.
 const QUEUES: u32 = 10;
 
+const CHECK_COLUMNS: &[(&str, DataType, &str)] =
+    &[("service", DataType::Text, ""), ("address", DataType::Text, ""), ("is_passing", DataType::Bool, "")];
+
 /// The number of push intervals after which a node is stale.
 const INTERVALS_PER_TTL: u128 = 3;
 
@@ -61,6 +64,8 @@ struct Node {
     publisher: Publisher,
     /// This host's `node_info`.
     host: Arc<TableSnapshot>,
+    /// The service under which the node publishes a check, if it does.
+    service: Option<u32>,
     recorder: Recorder,
     progress: Arc<Mutex<Progress>>,
 }
@@ -88,6 +93,7 @@ pub(super) async fn run(args: &BenchArgs, clients: &Clients, program: &Program) 
             number,
             publisher,
             host: Arc::clone(&host),
+            service: number.checked_rem(args.services),
             recorder: recorder.clone(),
             progress: Arc::clone(&progress),
         };
@@ -195,6 +201,11 @@ impl Node {
             queues = queues.row([Value::from(format!("queue_{queue}")), Value::from(depth)]);
         }
         let config = config_table([ConfigEntry::new("log.level", level, ConfigType::Text)])?;
-        self.publisher.push_whole(vec![self.node_info(turn), queues.snapshot(), config]).await.map(drop)
+        let mut tables = vec![self.node_info(turn), queues.snapshot(), config];
+        if let Some(service) = self.service {
+            let row = [format!("service_{service}").into(), format!("{}:8080", ip(self.number)).into(), true.into()];
+            tables.push(Table::new("checks", CHECK_COLUMNS)?.row(row).snapshot());
+        }
+        self.publisher.push_whole(tables).await.map(drop)
     }
 }
