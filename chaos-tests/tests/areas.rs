@@ -15,6 +15,7 @@ mod history;
 mod operations;
 mod raft;
 mod reports;
+mod routing;
 mod rules;
 mod sdk;
 mod security;
