@@ -44,6 +44,8 @@ class Shape(NamedTuple):
     ramp_s: int = 30
     # Above 0, the nodes are meant to overload the cluster. Pushes may then fail, and rows may be this old.
     age_max_s: int = 0
+    # Above 0, each node also publishes a check, as a backend of one of this many services.
+    services: int = 0
 
     @property
     def clients(self) -> int:
@@ -123,12 +125,14 @@ class Swarm:
         self.queries = 0
 
     def __enter__(self) -> Self:
-        nodes, interval_s, per_client, ramp_s, age_max_s = self.shape
+        nodes, interval_s, per_client, ramp_s, age_max_s, services = self.shape
         self.share = share = clients_per_process(self.shape) * per_client
         if age_max_s:
             self.share = share = min(share, -(-nodes // OVERLOAD_PROCESSES_MIN))
         self.term, self.earlier_failures = self.highest_term() or 0, len(self.failures)
         args = f"swarm --interval {interval_s}s --nodes-per-client {per_client} --warm-up {ramp_s}s --seconds {RUN_SECONDS_MAX}"
+        if services:
+            args += f" --services {services}"
         # By default, each node logs each setting that it applies.
         variables = {**os.environ, "RUST_LOG": "error"}
         for index, first in enumerate(range(0, nodes, share)):
