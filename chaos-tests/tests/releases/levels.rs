@@ -43,8 +43,14 @@ async fn the_raise_adds_the_builtin_rules_of_later_levels() -> anyhow::Result<()
     let mut fixture = Fixture::open("6fbfcfe", "history")?;
     fixture.cluster.start_all().await?;
     let client = fixture.cluster.client(1)?;
-    let has_all = async || rows(&client, names).await.ok().filter(|all| builtin.iter().all(|name| all.contains(name)));
-    until("the rules are added", has_all).await.map(drop)
+    let lacks_only = async |expected: &[&str]| {
+        let all = rows(&client, names).await.ok()?;
+        builtin.iter().filter(|name| !all.contains(name)).eq(expected).then_some(())
+    };
+    until("the floor's rules are added", async || lacks_only(&["render_failing"]).await).await?;
+
+    until("the upgrade is finalized", async || client.finalize_upgrade().await.ok()).await?;
+    until("the newest rules are added", async || lacks_only(&[]).await).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
