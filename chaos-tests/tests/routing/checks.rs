@@ -30,7 +30,7 @@ async fn failure_of_each_kind_of_check_is_a_row_and_is_pushed_at_once() -> Resul
     let server = file_server(&cluster, "site", &address).await?;
     let health = write(&cluster, "site/health", "")?;
     let checks = [
-        format!("kind = 'check'\nurl = 'http://{address}/health'"),
+        format!("kind = 'check'\nurl = 'http://{address}/health?hidden'"),
         format!("kind = 'check'\nurl = 'tcp://{address}'"),
         format!("kind = 'check'\ncommand = 'test -e {health}'\naddress = '{address}'"),
     ];
@@ -44,8 +44,8 @@ async fn failure_of_each_kind_of_check_is_a_row_and_is_pushed_at_once() -> Resul
     std::fs::remove_file(&health)?;
     reaches(&client, &passing, &["check_2"]).await?;
     let failing =
-        "SELECT CONCAT(status, ' ', LEFT(message, 10)) FROM cluster_checks WHERE NOT is_passing ORDER BY source";
-    assert_eq!(texts(&client, failing).await?, ["up status 404", "up command fa"]);
+        "SELECT CONCAT(status, ' ', LEFT(message, 14)) FROM cluster_checks WHERE NOT is_passing ORDER BY source";
+    assert_eq!(texts(&client, failing).await?, ["up status 404", "up command failed"]);
 
     // A hung server still accepts connections.
     write(&cluster, "site/health", "")?;
@@ -56,6 +56,7 @@ async fn failure_of_each_kind_of_check_is_a_row_and_is_pushed_at_once() -> Resul
 
     drop(server);
     reaches(&client, &passing, &["check_3"]).await?;
+    assert_eq!(texts(&client, "SELECT message FROM cluster_checks WHERE message LIKE '%hidden%'").await?, [""; 0]);
     assert_eq!(texts(&client, "SELECT message FROM cluster_agents").await?, [""; 0]);
     Ok(())
 }
@@ -146,5 +147,10 @@ async fn each_file_in_the_directory_is_added_changed_and_removed_alone() -> Resu
     reaches(&client, addresses, &["b1"]).await?;
     assert_eq!(running.terminate(Duration::from_secs(10))?, Some(0));
     assert_eq!(texts(&client, addresses).await?, ["b1"]);
+
+    // The node's last check is removed while no agent runs.
+    write(&cluster, "agent.d/b.toml", &node("b", &[]))?;
+    let _restarted = agent(&cluster, "")?;
+    reaches(&client, addresses, &[]).await?;
     Ok(())
 }

@@ -18,7 +18,6 @@ use unum_sdk::{
 use crate::NodeStatus;
 use crate::settings::{Settings, SettingsFile};
 use crate::shared::{Shared, Urgency};
-use crate::status::is_outage;
 use crate::tables::{self, Declarations, Table};
 
 const THREAD_NAME: &str = "unum-node";
@@ -173,7 +172,7 @@ impl Runner {
         }
         self.connection.subscription = None;
         let mut limit = self.options.stop_timeout.mul_f64(RELEASE_SHARE);
-        if shared.status().error.as_ref().is_some_and(is_outage) {
+        if shared.status().error.as_ref().is_some_and(Error::is_outage) {
             limit = limit.min(LAST_ATTEMPT_TIMEOUT);
         }
         let deadline = Instant::now() + limit;

@@ -62,10 +62,6 @@ impl NodeStatus {
     }
 }
 
-pub(crate) fn is_outage(error: &Error) -> bool {
-    matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. })
-}
-
 fn is_same_problem(a: &Error, b: &Error) -> bool {
-    discriminant(a) == discriminant(b) || (is_outage(a) && is_outage(b))
+    discriminant(a) == discriminant(b) || (a.is_outage() && b.is_outage())
 }

@@ -77,6 +77,12 @@ impl Error {
         }
     }
 
+    /// Whether the cluster did not answer, so that a later attempt may succeed.
+    #[doc(hidden)]
+    pub fn is_outage(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::Deadline { .. } | Self::OutcomeUnknown { .. })
+    }
+
     /// The failure with a more specific code and, for a syntax error, its position.
     pub fn diagnostic(&self) -> Diagnostic {
         match self {

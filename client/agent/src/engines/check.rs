@@ -67,7 +67,9 @@ impl Probe {
         let invalid = || format!("invalid url for a check; {URL_FORMS}");
         let url = Url::parse(url).map_err(|_| invalid())?;
         match (url.scheme(), url.host_str(), url.port()) {
-            ("http" | "https", ..) => Ok(Self::Http(Box::new(Http::new(spec)?.with_limit(RESPONSE_BYTES_MAX)))),
+            ("http" | "https", ..) => {
+                Ok(Self::Http(Box::new(Http::new(spec)?.with_limit(RESPONSE_BYTES_MAX).without_paths_in_errors())))
+            }
             ("tcp", Some(host), Some(port)) => Ok(Self::Tcp(format!("{host}:{port}"))),
             _ => Err(invalid()),
         }
@@ -75,7 +77,11 @@ impl Probe {
 
     async fn run(&self) -> Result<(), String> {
         match self {
-            Self::Http(http) => http.page().await?.ok(),
+            // Every proxy's user can read the message, so it has nothing of the response but its status.
+            Self::Http(http) => match http.page().await?.status {
+                200..300 => Ok(()),
+                status => Err(format!("status {status}")),
+            },
             Self::Tcp(address) => TcpStream::connect(address).await.map(drop).map_err(|error| error.to_string()),
             Self::Command(command, commands, timeout) => {
                 commands.run(command, &[], Vec::new(), 0, *timeout).await?.output_of_success().map(drop)

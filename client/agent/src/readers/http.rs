@@ -54,6 +54,8 @@ pub(crate) struct Http {
     /// Whether it fetches profiles, which are compressed and count toward the cost budget.
     reads_profiles: bool,
     response_bytes_max: usize,
+    /// Whether errors name the request, whose path or query can be a secret.
+    names_requests: bool,
 }
 
 #[derive(Clone)]
@@ -140,6 +142,7 @@ impl Http {
             flag: None,
             reads_profiles: false,
             response_bytes_max: RESPONSE_BYTES_MAX,
+            names_requests: true,
         })
     }
 
@@ -158,6 +161,11 @@ impl Http {
     /// Sets the size limit of a response.
     pub(crate) fn with_limit(self, response_bytes_max: usize) -> Self {
         Self { response_bytes_max, ..self }
+    }
+
+    /// Keeps the request's path and query out of errors.
+    pub(crate) fn without_paths_in_errors(self) -> Self {
+        Self { names_requests: false, ..self }
     }
 
     /// Lowers the timeout of each request to `limit`.
@@ -197,7 +205,8 @@ impl Http {
     }
 
     async fn exchange(&self, method: Method, path: &str, body: String) -> Result<Answer, String> {
-        let request_error = |why: &dyn std::fmt::Display| format!("{method} {path}: {why}");
+        let prefix = if self.names_requests { format!("{method} {path}: ") } else { String::new() };
+        let request_error = |why: &dyn std::fmt::Display| format!("{prefix}{why}");
         let bare = self.host.trim_matches(['[', ']']);
         // The budget takes the time to connect for the network delay.
         let stream = self.metered(TcpStream::connect((bare, self.port))).await.map_err(|e| request_error(&e))?;

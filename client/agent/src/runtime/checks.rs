@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
-use unum_sdk::{DataType, Invalid, Table, Value};
+use unum_sdk::{Client, DataType, Invalid, Table, Value};
 use url::Url;
 
 use super::feed::Feeder;
@@ -20,10 +20,12 @@ use crate::source::{SourceSpec, now_us};
 /// It is not a built-in table, so that programs with the SDK can publish their own rows in it.
 pub(super) const TABLE: &str = "checks";
 
+const VERDICT: &str = "is_passing";
+
 const COLUMNS: &[(&str, DataType, &str)] = &[
     ("source", DataType::Text, "Name of the check, numbered if the node has several"),
     ("address", DataType::Text, "Address of the checked program"),
-    ("is_passing", DataType::Bool, "Whether the program is healthy"),
+    (VERDICT, DataType::Bool, "Whether the program is healthy"),
     ("message", DataType::Text, "Cause of the failure"),
     ("changed_at", DataType::Timestamp, "Time at which the agent first saw this verdict (agent clock)"),
 ];
@@ -32,6 +34,8 @@ const FAILURES_DEFAULT: u32 = 2;
 
 /// The pause before a verdict is pushed again after a failed push.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+const WITHDRAWAL_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// The state of one check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,12 +48,32 @@ struct Verdict {
 /// The verdict of each check, or `None` before its first probe.
 type Verdicts = watch::Sender<Vec<Option<Verdict>>>;
 
-/// Starts the checks, if there are any. Their table is also pushed every `interval`.
+fn empty_table() -> Result<Table, Invalid> {
+    Ok(Table::new(TABLE, COLUMNS)?.with_declared_types(true))
+}
+
+/// Withdraws any verdicts that the node has from an earlier configuration, because nothing updates them.
+pub(super) fn withdraw_earlier(node: &mut Node, client: Client) -> Result<(), Invalid> {
+    let (empty, key, feeder) = (empty_table()?.snapshot(), node.key().clone(), node.feeder());
+    let withdraw = async move {
+        loop {
+            match client.stored_table(&key, &empty.schema.name).await {
+                Ok(stored) if !stored.columns.iter().any(|own| own.is_own && own.column.name == VERDICT) => return,
+                Ok(_) if feeder.push(FeedUpdate { tables: vec![empty.clone()], ..FeedUpdate::default() }).await => {
+                    return;
+                }
+                Err(error) if !error.is_outage() => return tracing::debug!(%error, "cannot look for earlier checks"),
+                _ => tokio::time::sleep(WITHDRAWAL_RETRY_PAUSE).await,
+            }
+        }
+    };
+    node.when_registered(|_| Box::pin(withdraw));
+    Ok(())
+}
+
+/// Starts the checks. Their table is also pushed every `interval`.
 pub(super) fn start(node: &mut Node, checks: Vec<Numbered>, interval: Duration) -> Result<(), Invalid> {
-    if checks.is_empty() {
-        return Ok(());
-    }
-    let empty = Table::new(TABLE, COLUMNS)?.with_declared_types(true);
+    let empty = empty_table()?;
     node.when_retired(empty.clone().snapshot());
 
     let verdicts = Verdicts::new(vec![None; checks.len()]);

@@ -2,7 +2,7 @@
 //!
 //! Each belongs to another package or team, so an invalid one keeps its earlier nodes, and holds up no other file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use unum_host::{Program, SharedFile, Stamp};
@@ -49,16 +49,17 @@ impl DropIns {
 
     /// Whether a file declares a node with this one's name.
     pub(super) fn defines(&self, node: &NodeSpec) -> bool {
-        self.files.values().flat_map(|file| &file.nodes).any(|other| have_same_name(node, other))
+        self.files.values().flat_map(|file| &file.nodes).any(|other| name_of(node) == name_of(other))
     }
 
     /// Adds the files' nodes to those of the main file. Of two with the same name, the first counts.
     pub(super) fn merge(&self, own: &[NodeSpec]) -> Merged {
         let mut merged = Merged { nodes: own.to_vec(), problems: Vec::from_iter(self.listing_error.clone()) };
+        let mut names = BTreeSet::from_iter(own.iter().map(name_of));
         for (path, file) in &self.files {
             merged.problems.extend(file.error.clone());
             for node in &file.nodes {
-                if merged.nodes.iter().any(|other| have_same_name(node, other)) {
+                if !names.insert(name_of(node)) {
                     let (path, name) = (path.display(), format!("{}/{}", node.node_type, node.id));
                     merged.problems.push(format!("{path}: another file declares the node {name}; give it a unique id"));
                 } else {
@@ -109,6 +110,6 @@ fn parse(text: &[u8], program: &Program) -> Result<Vec<NodeSpec>, String> {
     Ok(nodes)
 }
 
-fn have_same_name(a: &NodeSpec, b: &NodeSpec) -> bool {
-    a.node_type == b.node_type && a.id == b.id
+fn name_of(node: &NodeSpec) -> (&str, &str) {
+    (&node.node_type, &node.id)
 }

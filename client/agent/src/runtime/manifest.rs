@@ -114,11 +114,6 @@ impl Manifest {
         Ok(Self { shared, stamp: contents.stamp, file, drop_ins })
     }
 
-    /// The nodes of the file and of its directory.
-    pub(super) fn declared(&self) -> Vec<NodeSpec> {
-        self.drop_ins.merge(&self.file.nodes).nodes
-    }
-
     /// Fails if no file defines a node.
     pub fn require_nodes(self) -> Result<Self, Error> {
         let why = "no nodes are defined; add a [[node]] section with type and id, or run `unum database add`";
@@ -142,7 +137,7 @@ impl Manifest {
     /// The declared nodes.
     pub fn nodes(&self) -> impl Iterator<Item = NodeKey> {
         // Parsing has validated the names.
-        self.declared().into_iter().flat_map(|node| node.key())
+        self.drop_ins.merge(&self.file.nodes).nodes.into_iter().flat_map(|node| node.key())
     }
 
     pub(super) fn error(&self, why: &str) -> Error {

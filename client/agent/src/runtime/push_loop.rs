@@ -221,7 +221,7 @@ impl Node {
                 }
                 Ok(true)
             }
-            Err(error) if is_transient(&error) => {
+            Err(error) if error.is_outage() => {
                 tracing::warn!(%error, "push failed; retrying at the next interval");
                 Ok(false)
             }
@@ -241,10 +241,6 @@ pub fn new_ip(before: &str) -> Option<String> {
     let ip = host_ip();
     let now = ip.to_string();
     (now != before && !ip.is_loopback()).then_some(now)
-}
-
-fn is_transient(error: &Error) -> bool {
-    matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. })
 }
 
 /// The state of this agent's lease on the node name.
@@ -276,7 +272,7 @@ impl Name {
                 self.told = message;
             }
             Err(Error::NameHeld(_)) => {}
-            Err(error) if is_transient(&error) => {
+            Err(error) if error.is_outage() => {
                 tracing::warn!(%error, "registration failed; retrying at the next interval");
             }
             Err(error) => return Err(error),

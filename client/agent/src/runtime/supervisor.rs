@@ -267,7 +267,11 @@ fn begin(spec: &NodeSpec, sources: &[Numbered], common: &Common, again: &Refresh
     node.report(common.file_problem.clone());
     let (shared, feeder) = (Shared::default(), node.feeder());
     let (checks, sources): (Vec<_>, Vec<_>) = sources.iter().cloned().partition(|source| source.engine.is_check());
-    checks::start(&mut node, checks, spec.interval)?;
+    if !checks.is_empty() {
+        checks::start(&mut node, checks, spec.interval)?;
+    } else if sources.iter().all(|source| source.spec.table.as_deref() != Some(checks::TABLE)) {
+        checks::withdraw_earlier(&mut node, common.client.clone())?;
+    }
     if !sources.is_empty() {
         let (shared, feeder) = (shared.clone(), feeder.clone());
         let of =

@@ -64,10 +64,6 @@ fn of_source(spec: &SourceSpec) -> Vec<String> {
     let omits_log = omits(&["database_log", "database_errors", "database_events", "statement_plans"]);
     let url = spec.url.as_deref().unwrap_or_default().to_lowercase();
     let others = applicable([
-        (
-            spec.path.is_some() && spec.url.is_some() && engine.reads("url") && engine.reads("path"),
-            "url is ignored; remove it, or remove path",
-        ),
         (spec.error_log.is_some() && omits_log, "error_log is ignored; add database_log to tables"),
         (spec.journal_unit.is_some() && omits_log, "journal_unit is ignored; add database_log to tables"),
         (spec.slow_log.is_some() && omits(&["slow_query"]), "slow_log is ignored; add slow_query to tables"),

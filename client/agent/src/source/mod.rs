@@ -14,6 +14,7 @@ mod capability;
 mod error;
 pub(crate) mod grants;
 mod masked_settings;
+mod secret;
 pub mod setting;
 mod spec;
 mod time;
@@ -33,7 +34,8 @@ pub(crate) use self::capability::Capability;
 pub use self::error::SourceError;
 pub(crate) use self::error::{Cause, Refusal};
 pub use self::masked_settings::MaskedSettings;
-pub use self::spec::{Account, Kind, Release, Scope, Secret, SourceSpec, Tls, duration};
+pub use self::secret::Secret;
+pub use self::spec::{Account, Kind, Release, Scope, SourceSpec, Tls, duration};
 pub(crate) use self::time::{now_us, within};
 
 /// The facts of a source's settings, by key.

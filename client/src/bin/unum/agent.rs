@@ -98,7 +98,7 @@ fn parse_processes(text: &str) -> Result<usize, String> {
 async fn enroll(token: &Token, connection: &Connection, node: Option<&NodeKey>) -> Result<(), Error> {
     loop {
         match token.enroll(connection, node).await {
-            Err(error @ (Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. })) => {
+            Err(error) if error.is_outage() => {
                 tracing::warn!(%error, "enrollment failed; retrying");
                 tokio::time::sleep(PAUSE).await;
             }

@@ -109,6 +109,9 @@ impl TextSource {
         table.parse::<unum_proto::model::TableName>().map_err(|e| e.to_string())?;
         let from = match (kind, &spec.command, &spec.path) {
             (Kind::Command, Some(command), None) => From::Command(command.clone(), Commands::default()),
+            (Kind::File, None, Some(_)) if spec.url.is_some() => {
+                return Err("a file source has both `path` and `url`; remove one".into());
+            }
             (Kind::File, None, Some(path)) => {
                 let shared = SharedFile::new(program, path, TEXT_BYTES_MAX as u64);
                 From::File(Box::new(Mutex::new(File { shared, last: None })))
