@@ -1,6 +1,6 @@
 //! The client's copy of a result: applies a replica's batches, and verifies its guarantees.
 
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,8 @@ const ROWS_MAX: usize = 1_000_000;
 pub(super) struct ResultCopy {
     columns: Vec<ResultColumn>,
     rows: Vec<Vec<Value>>,
+    /// For each row, its position before the last change, or `None` if that change has added it.
+    origins: Vec<Option<u32>>,
     revision: u64,
     pub(super) resume_token: String,
 }
@@ -69,8 +71,8 @@ impl ResultCopy {
             return Err("precedes the first snapshot");
         }
         if changes_rows {
-            self.remove(removed)?;
-            self.insert(added)?;
+            let kept = self.remove(removed)?;
+            self.insert(kept, added)?;
         }
         if self.rows.len() != batch.row_count as usize || self.rows.len() > ROWS_MAX {
             return Err("has a wrong number of rows");
@@ -88,33 +90,51 @@ impl ResultCopy {
         })
     }
 
-    fn remove(&mut self, removed: Vec<u32>) -> Result<(), &'static str> {
+    /// Takes out all rows, and returns those that stay, with their positions.
+    fn remove(&mut self, removed: Vec<u32>) -> Result<Vec<(Option<u32>, Vec<Value>)>, &'static str> {
         let mut removed = removed.into_iter().peekable();
         let kept = (0..).zip(self.rows.drain(..)).filter(|(position, _)| removed.next_if_eq(position).is_none());
-        self.rows = kept.map(|(_, row)| row).collect();
-        removed.next().map_or(Ok(()), |_| Err("removes a row that the result does not have"))
+        let kept = kept.map(|(position, row)| (Some(position), row)).collect();
+        removed.next().map_or(Ok(kept), |_| Err("removes a row that the result does not have"))
     }
 
-    fn insert(&mut self, added: Vec<AddedRow>) -> Result<(), &'static str> {
-        let mut kept = std::mem::take(&mut self.rows).into_iter();
+    fn insert(&mut self, kept: Vec<(Option<u32>, Vec<Value>)>, added: Vec<AddedRow>) -> Result<(), &'static str> {
+        let mut rows = Vec::with_capacity(kept.len() + added.len());
+        let mut kept = kept.into_iter();
         for AddedRow { index, values } in added {
-            let gap = (index as usize).saturating_sub(self.rows.len());
-            self.rows.extend(kept.by_ref().take(gap));
-            if self.rows.len() != index as usize || values.len() != self.columns.len() {
+            let gap = (index as usize).saturating_sub(rows.len());
+            rows.extend(kept.by_ref().take(gap));
+            if rows.len() != index as usize || values.len() != self.columns.len() {
                 return Err("adds a row that does not fit the result");
             }
-            self.rows.push(values.into_iter().map(Into::into).collect());
+            rows.push((None, values.into_iter().map(Into::into).collect()));
         }
-        self.rows.extend(kept);
+        (self.origins, self.rows) = rows.into_iter().chain(kept).unzip();
         Ok(())
     }
 
     pub(super) fn decode<T: DeserializeOwned>(&self) -> Result<Arc<[T]>, Error> {
-        let rows = self.rows.iter().map(|values| CopiedRow { columns: &self.columns, values });
-        match catch_unwind(|| decode_rows(rows)) {
-            Ok(rows) => rows.map(Arc::from),
-            Err(_) => Err(Error::Refused("cannot decode the result: the row type's `Deserialize` panicked".into())),
-        }
+        self.decode_some(&mut self.rows.iter()).map(Arc::from)
+    }
+
+    /// Like [`Self::decode`], but copies the rows that the last change has kept from the result `before` it.
+    pub(super) fn decode_added<T: DeserializeOwned>(&self, before: &[T], copy: fn(&T) -> T) -> Result<Arc<[T]>, Error> {
+        let mut added = self.rows.iter().zip(&self.origins).filter(|(_, origin)| origin.is_none()).map(|(row, _)| row);
+        // The error must have the row's number in the whole result.
+        let Ok(added) = self.decode_some(&mut added) else { return self.decode() };
+        let mut added = added.into_iter();
+        let rows = self.origins.iter().filter_map(|origin| match origin {
+            Some(position) => before.get(*position as usize).map(copy),
+            None => added.next(),
+        });
+        Ok(rows.collect())
+    }
+
+    fn decode_some<T: DeserializeOwned>(&self, rows: &mut dyn Iterator<Item = &Vec<Value>>) -> Result<Vec<T>, Error> {
+        let rows = rows.map(|values| CopiedRow { columns: &self.columns, values });
+        catch_unwind(AssertUnwindSafe(|| decode_rows(rows))).unwrap_or_else(|_| {
+            Err(Error::Refused("cannot decode the result: the row type's `Deserialize` panicked".into()))
+        })
     }
 }
 
@@ -166,6 +186,19 @@ mod tests {
         assert!(!copy.apply(batch(6, &[], &[], 3)).unwrap().changes_rows);
         assert!(copy.apply(batch(7, &[1], &[(0, 5), (2, 25), (4, 35)], 5)).unwrap().changes_rows);
         assert_eq!(copy.rows.concat(), [5, 10, 25, 30, 35].map(Value::Int64));
+    }
+
+    #[test]
+    fn kept_rows_are_copied_and_only_added_ones_are_decoded() {
+        #[derive(serde::Deserialize)]
+        struct Number {
+            n: i64,
+        }
+        let mut copy = three_rows();
+        let before = copy.decode::<Number>().unwrap();
+        copy.apply(batch(7, &[1], &[(0, 5), (2, 25), (4, 35)], 5)).unwrap();
+        let rows = copy.decode_added(&before, |row| Number { n: -row.n }).unwrap();
+        assert_eq!(Vec::from_iter(rows.iter().map(|row| row.n)), [5, -10, 25, -30, 35]);
     }
 
     #[test]

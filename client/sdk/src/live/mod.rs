@@ -68,9 +68,27 @@ impl Client {
 
 /// Starts a follower that starts over with each new client.
 pub fn follow<T: DeserializeOwned + Send + Sync + 'static>(
+    clients: watch::Receiver<Client>,
+    sql: &str,
+    parameters: Vec<Value>,
+) -> Follower<T> {
+    start(clients, sql, parameters, None)
+}
+
+/// Like [`Client::follow_with`], but clones the unchanged rows of each result instead of decoding them again.
+pub fn follow_cloning<T: Clone + DeserializeOwned + Send + Sync + 'static>(
+    client: &Client,
+    sql: &str,
+    parameters: Vec<Value>,
+) -> Follower<T> {
+    start(watch::channel(client.clone()).1, sql, parameters, Some(T::clone))
+}
+
+fn start<T: DeserializeOwned + Send + Sync + 'static>(
     mut clients: watch::Receiver<Client>,
     sql: &str,
     parameters: Vec<Value>,
+    copy_row: Option<fn(&T) -> T>,
 ) -> Follower<T> {
     let runtime = clients.borrow().endpoints.runtime().clone();
     let (sender, latest) = watch::channel(Latest { result: None, error: None });
@@ -79,7 +97,7 @@ pub fn follow<T: DeserializeOwned + Send + Sync + 'static>(
     let requested = Arc::clone(&confirmation);
     let task = runtime.spawn(async move {
         match task {
-            Ok(task) => task.run(clients, &sender, &requested).await,
+            Ok(task) => task.run(clients, &sender, &requested, copy_row).await,
             Err(error) => sender.send_modify(|latest| latest.error = Some(error)),
         }
     });

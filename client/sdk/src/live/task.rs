@@ -81,11 +81,12 @@ impl Task {
         mut clients: watch::Receiver<Client>,
         latest: &watch::Sender<Latest<T>>,
         confirmation: &Notify,
+        copy_row: Option<fn(&T) -> T>,
     ) {
         loop {
             let (endpoints, query) = (self.endpoints.for_follower(), self.query.clone());
             self = tokio::select! {
-                next = self.follow(latest, confirmation) => Self::at(&next, Session::default(), self.query),
+                next = self.follow(latest, confirmation, copy_row) => Self::at(&next, Session::default(), self.query),
                 Ok(()) = clients.changed() => Self::of_query(&clients.borrow_and_update(), self.query),
                 never = start_stale(endpoints, query, latest) => match never {},
             };
@@ -97,6 +98,7 @@ impl Task {
         &mut self,
         latest: &watch::Sender<Latest<T>>,
         confirmation: &Notify,
+        copy_row: Option<fn(&T) -> T>,
     ) -> Endpoints {
         let mut failures = Backoff::up_to(PAUSE_MAX);
         // The first batch is a snapshot, and replaces this.
@@ -107,7 +109,10 @@ impl Task {
                     failures.reset();
                     self.session.observe(applied.revision);
                     if applied.changes_rows {
-                        rows = self.copy.decode();
+                        rows = match (&rows, copy_row) {
+                            (Ok(before), Some(copy_row)) => self.copy.decode_added(before, copy_row),
+                            _ => self.copy.decode(),
+                        };
                     }
                     publish(latest, rows.clone().map(|rows| applied.with(rows)));
                 }

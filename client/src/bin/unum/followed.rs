@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value as Json;
-use unum_sdk::{Client, Error, Follower, LiveResult, Value};
+use unum_sdk::{Client, Error, Follower, LiveResult, Value, live};
 
 use crate::sql::read_script_file;
 
@@ -46,7 +46,7 @@ impl QueryArgs {
     }
 
     pub(crate) fn follow(&self, client: &Client, text: &str) -> Follower<Row> {
-        client.follow_with(text, self.parameters())
+        live::follow_cloning(client, text, self.parameters())
     }
 
     /// Waits for the first result through any outage, but fails if the cluster refuses the query.
@@ -54,7 +54,7 @@ impl QueryArgs {
         let warning = Once::new();
         loop {
             match follower.wait_for_result(ERROR_POLL_INTERVAL).await {
-                Err(error) if is_outage(&error) => {
+                Err(error) if error.is_outage() => {
                     if let Some(error) = follower.error() {
                         warning.call_once(|| tracing::warn!(%error, "there is no result yet; retrying"));
                     }
@@ -69,10 +69,6 @@ impl QueryArgs {
         let (Error::Statement(_), Some(path)) = (&error, &self.sql_file) else { return error };
         Error::Refused(format!("{}: {error}", path.display()))
     }
-}
-
-fn is_outage(error: &Error) -> bool {
-    matches!(error, Error::Unreachable { .. } | Error::Deadline { .. } | Error::OutcomeUnknown { .. })
 }
 
 /// A row of any result. Text that is a JSON list or object has that structure.

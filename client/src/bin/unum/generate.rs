@@ -1,6 +1,5 @@
 //! `unum completions` and `unum man`: shell completions and man pages, generated from the argument definitions.
 
-use std::io::Write;
 use std::path::Path;
 
 use clap::Command;
@@ -12,7 +11,7 @@ pub(crate) fn completions(mut command: Command, shell: Shell) -> Result<(), Erro
     // clap_complete panics if its writer fails, as a closed pipe does.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "unum", &mut script);
-    std::io::stdout().write_all(&script).map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))
+    crate::output::print_verbatim(&script)
 }
 
 pub(crate) fn man_pages(command: Command, dir: &Path) -> Result<(), Error> {

@@ -7,8 +7,12 @@ use unum_sdk::Error;
 
 /// Prints a line that may contain untrusted text.
 pub(crate) fn print(line: &str) -> Result<(), Error> {
-    writeln!(std::io::stdout(), "{}", terminal::escape_message(line))
-        .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))
+    print_verbatim(format!("{}\n", terminal::escape_message(line)).as_bytes())
+}
+
+/// Prints a document as it is.
+pub(crate) fn print_verbatim(bytes: &[u8]) -> Result<(), Error> {
+    std::io::stdout().write_all(bytes).map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))
 }
 
 /// Warns about input that is accepted but probably a mistake.

@@ -11,7 +11,6 @@ mod screen;
 mod template;
 mod workers;
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -32,7 +31,7 @@ use self::template::Template;
 use crate::Connection;
 use crate::followed::QueryArgs;
 use crate::identity::Identity;
-use crate::output::warn;
+use crate::output::{print_verbatim, warn};
 
 const NODE_TYPE: &str = "render";
 
@@ -129,9 +128,7 @@ async fn render_once(args: &RenderArgs, sql: &str, template: &Template, output: 
 
     match output {
         Some(output) => output.replace_once(&text, selection.rows.is_empty()).await.map_err(Error::Refused),
-        None => std::io::stdout()
-            .write_all(text.as_bytes())
-            .map_err(|error| Error::Refused(format!("cannot write to standard output: {error}"))),
+        None => print_verbatim(text.as_bytes()),
     }
 }
 

@@ -13,7 +13,7 @@ use super::report::{self, Reporter};
 use super::workers::{self, Workers};
 use crate::followed::Row;
 
-pub(super) type RowSet = HashSet<Row>;
+pub(super) type RowSet = HashSet<Row, ahash::RandomState>;
 
 #[derive(Debug)]
 pub(super) struct Routes {

@@ -166,9 +166,7 @@ pub(crate) async fn run(args: ReportArgs) -> Result<ExitCode, Error> {
             let more = if has_rules { " from the analysis; the report also lists rule findings" } else { "" };
             print_status(&format!("wrote {path}: {count} finding{}{more}\n", if count == 1 { "" } else { "s" }));
         }
-        None => std::io::stdout()
-            .write_all(text.as_bytes())
-            .map_err(|e| Error::Refused(format!("cannot write to standard output: {e}")))?,
+        None => crate::output::print_verbatim(text.as_bytes())?,
     }
     if report.has(Status::Withheld) {
         print_status("warning: parts of the report are withheld; it names the missing privileges\n");
