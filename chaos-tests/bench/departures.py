@@ -15,14 +15,13 @@ from pathlib import Path
 from statistics import median
 
 from member import etcd_key
-from systems import HTTP, Etcd, Unum
+from systems import HTTP, Etcd, Unum, wait_until
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "client/python/src"))
 
 from unum_client import Client
 
 EVENTS = ("stop", "crash", "restart")
-POLL_SECONDS = 0.002
 WAIT_SECONDS_MAX = 60
 # The pause before an event varies, so that the event is not in step with the member's pushes or keepalives.
 PAUSE_SECONDS_MIN, PAUSE_SECONDS_MAX = 1, 3
@@ -77,14 +76,6 @@ def follow_etcd(etcd: Etcd) -> Listing:
 
     threading.Thread(target=apply_events, daemon=True).start()
     return lambda: addresses
-
-
-def wait_until(holds: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while not holds():
-        if time.monotonic() > deadline:
-            sys.exit(f"FAILED: the follower has not seen {what} within {WAIT_SECONDS_MAX} s")
-        time.sleep(POLL_SECONDS)
 
 
 def measure_event(command: Sequence[str], listed: Listing, event: str, name: str) -> float:

@@ -7,13 +7,12 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
 
 from swarm import Swarm
-from systems import HTTP, Unum, cpu_seconds, megabytes
+from systems import HTTP, Unum, cpu_seconds, megabytes, wait_until
 
 RECIPES = Path(__file__).resolve().parents[2] / "deploy/routing"
 CREATE_DRAINED = "CREATE TABLE drained (address VARCHAR(64) PRIMARY KEY)"
@@ -44,14 +43,6 @@ upstream {{ service }} {
 }
 {% endfor %}
 """
-
-
-def wait_until(holds: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while not holds():
-        if time.monotonic() > deadline:
-            sys.exit(f"FAILED: not within {WAIT_SECONDS_MAX} s: {what}")
-        time.sleep(POLL_SECONDS)
 
 
 def spawn(stack: ExitStack, cluster: Unum, *command: object, end: signal.Signals = signal.SIGKILL) -> int:

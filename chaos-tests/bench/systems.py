@@ -26,9 +26,19 @@ Run = dict[str, Any]
 
 WARM_UP_SECONDS = 2
 START_SECONDS_MAX = 120
+WAIT_SECONDS_MAX = 120
+POLL_SECONDS = 0.002
 OPEN_FILES_MAX = 1 << 20
 ETCD_VERSION_MIN = (3, 5)
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def wait_until(holds: Callable[[], bool], what: str) -> None:
+    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    while not holds():
+        if time.monotonic() > deadline:
+            sys.exit(f"FAILED: not within {WAIT_SECONDS_MAX} s: {what}")
+        time.sleep(POLL_SECONDS)
 
 
 def output(*command: str, cwd: str | None = None) -> str:

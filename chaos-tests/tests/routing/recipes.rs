@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use serde_json::{Value as Json, json};
-use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, ports, run, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, ports, run, until};
 use unum_chaos_tests::harness::http::Http;
 use unum_chaos_tests::harness::query::reaches;
 use unum_client::Client;
@@ -230,11 +230,7 @@ async fn query_keeps_silent_backends_only_while_they_are_most_of_their_service()
     reaches(&client, &sql, &["half_a", "most_a", "most_b", "most_c"]).await?;
 
     // Crashed programs are known to be gone, however many they are.
-    let start = |id: &str| {
-        let args = [cluster.endpoints().join(","), id.to_owned()];
-        Process::spawn(&binary("examples/backend")?, &args, &cluster.dir().join(format!("{id}.log")))
-    };
-    let programs = [start("a")?, start("b")?];
+    let programs = [cluster.start_example("backend", "a")?, cluster.start_example("backend", "b")?];
     let count = format!("SELECT CONCAT(COUNT(*)) FROM ({sql}) b WHERE address LIKE '127.%'");
     reaches(&client, &count, &["2"]).await?;
     until("both have presence", async || (cluster.metric(1, "unum_presence_streams")? >= 2.0).then_some(())).await?;

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, ports, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, ports, until};
 use unum_chaos_tests::harness::http::Http;
 use unum_chaos_tests::harness::query::reaches;
 
@@ -52,11 +52,6 @@ struct Site {
 }
 
 impl Site {
-    fn start_program(&self, id: &str) -> Result<Process> {
-        let args = [self.cluster.endpoints().join(","), id.to_owned()];
-        Process::spawn(&binary("examples/backend")?, &args, &self.cluster.dir().join(format!("{id}.log")))
-    }
-
     async fn until_served_by(&self, name: &str) -> Result<()> {
         let is_served = || (0..3).all(|proxy| self.replies.lock().unwrap().answers.contains(&(proxy, name.to_owned())));
         until(&format!("all proxies use {name}"), async || is_served().then_some(())).await
@@ -72,7 +67,7 @@ impl Site {
     async fn deploy(&mut self, version: u32) -> Result<()> {
         for number in 0..2 {
             let id = format!("api_v{version}_{number}");
-            let new = self.start_program(&id)?;
+            let new = self.cluster.start_example("backend", &id)?;
             let mut old = std::mem::replace(&mut self.programs[number], new);
             self.until_served_by(&id).await?;
             old.signal("INT")?;
@@ -108,7 +103,7 @@ async fn no_request_fails_through_deploys_drains_a_leader_kill_and_an_outage() -
         let check = format!("[[node.source]]\nkind = 'check'\nurl = 'http://{address}/'");
         nodes += &format!("[[node]]\ntype = 'web'\nid = 'w{number}'\n{check}\n");
         site.servers.push((address, Some(server)));
-        site.programs.push(site.start_program(&format!("api_v1_{number}"))?);
+        site.programs.push(site.cluster.start_example("backend", &format!("api_v1_{number}"))?);
     }
     let _agent = start(&site.cluster, "agent", &["agent", "--config", &write(&site.cluster, "agent.toml", &nodes)?])?;
     reaches(&client, "SELECT CONCAT(COUNT(*)) FROM cluster_checks WHERE is_passing", &["4"]).await?;
@@ -126,7 +121,7 @@ async fn no_request_fails_through_deploys_drains_a_leader_kill_and_an_outage() -
         let sql = "INSERT INTO drained SELECT address, 'test' FROM cluster_checks WHERE node_id = 'api_v2_0'";
         site.unum(&["sql", "-e", sql])?;
         site.unum(&["wait", "-e", "SELECT * FROM last_known.routes WHERE address IN (SELECT address FROM drained)"])?;
-        site.programs[0] = site.start_program("api_v2_again")?;
+        site.programs[0] = site.cluster.start_example("backend", "api_v2_again")?;
         site.until_served_by("api_v2_again").await?;
 
         let leader = site.cluster.leader(1).await?;

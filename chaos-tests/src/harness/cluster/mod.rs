@@ -113,6 +113,16 @@ impl Cluster {
         self.members.iter().map(|member| member.addr.clone()).collect()
     }
 
+    /// Starts one of the SDK's examples, which takes the endpoints and one more argument.
+    pub fn start_example(&self, example: &str, argument: &str) -> anyhow::Result<Process> {
+        let arguments = [self.endpoints().join(","), argument.to_owned()];
+        Process::spawn(
+            &binary(&format!("examples/{example}"))?,
+            &arguments,
+            &self.dir().join(format!("{argument}.log")),
+        )
+    }
+
     /// The value of `--initial-cluster`.
     pub fn initial_cluster(&self) -> String {
         self.initial_cluster.clone()

@@ -5,16 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Result;
-use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, ports, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, ports, until};
 use unum_chaos_tests::harness::http::Http;
 
 /// The backends that have answered, and the errors.
 type Replies = Arc<Mutex<BTreeSet<Result<String, String>>>>;
-
-fn start(cluster: &Cluster, example: &str, argument: &str) -> Result<Process> {
-    let arguments = [cluster.endpoints().join(","), argument.to_owned()];
-    Process::spawn(&binary(&format!("examples/{example}"))?, &arguments, &cluster.dir().join(format!("{argument}.log")))
-}
 
 /// Sends requests until the returned set is dropped.
 fn send_requests(proxy: Http) -> Replies {
@@ -34,7 +29,7 @@ fn send_requests(proxy: Http) -> Replies {
 async fn deploy(cluster: &Cluster, backends: &mut [Process], version: u32, replies: &Replies) -> Result<()> {
     for (number, backend) in backends.iter_mut().enumerate() {
         let id = format!("v{version}_{number}");
-        let mut old = std::mem::replace(backend, start(cluster, "backend", &id)?);
+        let mut old = std::mem::replace(backend, cluster.start_example("backend", &id)?);
         until(&format!("{id} gets requests"), async || replies.lock().unwrap().contains(&Ok(id.clone())).then_some(()))
             .await?;
         old.signal("INT")?;
@@ -50,8 +45,8 @@ async fn proxy_fails_no_request_through_deploys_a_leader_kill_and_an_outage() ->
     let mut cluster = Cluster::start(3).await?;
     let address = ports::free_address()?;
     // It starts before its table exists.
-    let proxy = start(&cluster, "proxy", &address)?;
-    let mut backends = [start(&cluster, "backend", "v1_0")?, start(&cluster, "backend", "v1_1")?];
+    let proxy = cluster.start_example("proxy", &address)?;
+    let mut backends = [cluster.start_example("backend", "v1_0")?, cluster.start_example("backend", "v1_1")?];
     until("the proxy listens", async || std::net::TcpStream::connect(&address).ok()).await?;
     let replies = send_requests(Http::new(&address));
     deploy(&cluster, &mut backends, 2, &replies).await?;
