@@ -58,7 +58,9 @@ pub(super) fn withdraw_earlier(node: &mut Node, client: Client) -> Result<(), In
     let withdraw = async move {
         loop {
             match client.stored_table(&key, &empty.schema.name).await {
-                Ok(stored) if !stored.columns.iter().any(|own| own.is_own && own.column.name == VERDICT) => return,
+                Ok(stored) if !stored.columns.iter().any(|own| own.is_own && own.column.name.as_str() == VERDICT) => {
+                    return;
+                }
                 Ok(_) if feeder.push(FeedUpdate { tables: vec![empty.clone()], ..FeedUpdate::default() }).await => {
                     return;
                 }
