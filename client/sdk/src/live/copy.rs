@@ -16,6 +16,9 @@ use crate::mapping::decode::{ResultRow, decode_rows};
 /// The maximum number of rows in a result. A replica's own limit is much lower.
 const ROWS_MAX: usize = 1_000_000;
 
+/// A row with its position before a change, if it had one.
+type TracedRow = (Option<u32>, Vec<Value>);
+
 #[derive(Debug, Default)]
 pub(super) struct ResultCopy {
     columns: Vec<ResultColumn>,
@@ -91,14 +94,14 @@ impl ResultCopy {
     }
 
     /// Takes out all rows, and returns those that stay, with their positions.
-    fn remove(&mut self, removed: Vec<u32>) -> Result<Vec<(Option<u32>, Vec<Value>)>, &'static str> {
+    fn remove(&mut self, removed: Vec<u32>) -> Result<Vec<TracedRow>, &'static str> {
         let mut removed = removed.into_iter().peekable();
         let kept = (0..).zip(self.rows.drain(..)).filter(|(position, _)| removed.next_if_eq(position).is_none());
         let kept = kept.map(|(position, row)| (Some(position), row)).collect();
         removed.next().map_or(Ok(kept), |_| Err("removes a row that the result does not have"))
     }
 
-    fn insert(&mut self, kept: Vec<(Option<u32>, Vec<Value>)>, added: Vec<AddedRow>) -> Result<(), &'static str> {
+    fn insert(&mut self, kept: Vec<TracedRow>, added: Vec<AddedRow>) -> Result<(), &'static str> {
         let mut rows = Vec::with_capacity(kept.len() + added.len());
         let mut kept = kept.into_iter();
         for AddedRow { index, values } in added {
