@@ -55,7 +55,9 @@ pub use unum_agent::parsers as rows;
 pub use unum_host::{
     Contents, Program, SharedFile, Stamp, collect, log_writer as logs, signal, terminal, this_program, user_path,
 };
-pub use unum_node::{Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue, SettingsOrigin, TableOptions};
+pub use unum_node::{
+    Histogram, Node, NodeBuilder, NodeStatus, PendingPush, Setting, SettingValue, SettingsOrigin, TableOptions,
+};
 pub use unum_sdk::{
     Ack, Address, BackupOptions, Build, CertificateRequest, Certificates, Change, ChangeId, Client, ClientBuilder,
     ClusterId, Column, ColumnName, ColumnTypes, Consistency, DataType, Diagnostic, DiagnosticCode, DiagnosticLevel,

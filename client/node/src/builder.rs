@@ -11,6 +11,7 @@ use unum_proto::model::config::IN_MEMORY_LABEL;
 use unum_proto::model::{ALL_TABLES_LABEL, Push};
 use unum_sdk::{Certificates, Client, Error, Invalid, NodeDescription, NodeKey, OptionNames};
 
+use crate::histogram::Histogram;
 use crate::runner::{self, Options};
 use crate::settings::{Settings, SettingsFile};
 use crate::tables::{self, Table};
@@ -149,6 +150,13 @@ impl NodeBuilder {
         E: Display,
     {
         self.tables.push(Table::of_program(name, provider, options));
+        self
+    }
+
+    /// Publishes a histogram's buckets as a table, with a column for each label, `le` and `count`. It counts the
+    /// observations from this call on.
+    pub fn histogram<const N: usize>(mut self, name: &str, histogram: &Histogram<N>) -> Self {
+        self.tables.push(Table::of_histogram(name, histogram));
         self
     }
 
@@ -321,6 +329,12 @@ mod tests {
                 with_options(TableOptions::new().counters(["depth"]).column("depth", DataType::Text)),
                 "queues.depth is TEXT",
             ),
+            (with_options(TableOptions::new().failures("depth")), "but no requests"),
+            (with_options(TableOptions::new().requests("calls")), "the rows of table queues have no field calls"),
+            (builder().histogram("latency", &Histogram::new(["le"])), "le"),
+            (builder().histogram("latency", &Histogram::new(["node_id"])), "latency.node_id is reserved"),
+            (builder().histogram("latency", &Histogram::with_bounds([], [2.0, 1.0])), "in ascending order"),
+            (builder().histogram("latency", &Histogram::with_bounds([], [f64::INFINITY])), "finite"),
             (with_options(TableOptions::new().partial()), "is partial, but has no counters"),
             (with_table(with_options(TableOptions::new().key(["depth"])), "table_declarations"), "needs the name"),
             (many_tables, "63 tables; the limit is 62"),

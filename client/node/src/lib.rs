@@ -38,6 +38,7 @@
 #![warn(missing_docs)]
 
 mod builder;
+mod histogram;
 mod node;
 mod panics;
 mod pending_push;
@@ -48,6 +49,7 @@ mod status;
 mod tables;
 
 pub use builder::NodeBuilder;
+pub use histogram::Histogram;
 pub use node::Node;
 pub use pending_push::PendingPush;
 pub use settings::{Setting, SettingValue, SettingsOrigin};

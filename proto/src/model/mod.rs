@@ -11,6 +11,7 @@ mod admin;
 mod cells;
 pub mod config;
 mod convert;
+mod counter_roles;
 mod data_type;
 mod declaration;
 mod delta;
@@ -45,6 +46,7 @@ pub use config::{
     CONFIG_COLUMNS, CONFIG_TABLE, ConfigOutcome, ConfigReport, ConfigReports, ConfigType, ConfigValue, DesiredValue,
     MASK, ReportDetails,
 };
+pub use counter_roles::CounterRoles;
 pub use data_type::DataType;
 pub use declaration::{DECLARATIONS_TABLE, TableDeclaration};
 // For the catalog; not a stable API.

@@ -24,13 +24,14 @@ use tokio::sync::oneshot::Receiver;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 use unum_host::EmbeddedCollector;
-use unum_proto::model::TableDeclaration;
 use unum_proto::model::limits::{PUSH_TABLES_MAX, REFUSAL_BYTES_MAX};
 use unum_proto::schemas::is_built_in;
 use unum_proto::thread;
 use unum_sdk::{Invalid, NodeDescription, TableSnapshot};
 
 use self::columns::Columns;
+use self::declarations::Declared;
+use crate::Histogram;
 use crate::panics::{catch, lock};
 
 /// A push also has `node_info` and `config`.
@@ -54,12 +55,12 @@ pub(crate) struct Table {
     provider: Arc<Mutex<Provider>>,
     /// A call that has outlasted its push.
     late_call: Option<Receiver<Reading>>,
-    declaration: Option<TableDeclaration>,
+    declared: Option<Declared>,
 }
 
 impl Table {
     fn new(name: &str, provider: Provider) -> Self {
-        Self { name: name.to_owned(), provider: Arc::new(Mutex::new(provider)), late_call: None, declaration: None }
+        Self { name: name.to_owned(), provider: Arc::new(Mutex::new(provider)), late_call: None, declared: None }
     }
 
     pub(crate) fn of_program<R, I, E>(
@@ -72,13 +73,10 @@ impl Table {
         I: IntoIterator<Item = R>,
         E: Display,
     {
-        if is_built_in(name) {
-            let what = format!("{name} is the name of a built-in table, or is reserved");
-            return Err(Invalid::new(what, "choose another, for example with your program's name as a prefix"));
-        }
+        check_name(name)?;
         let mut columns = options.columns(name)?;
-        let declaration = options.declaration(name)?;
-        let checked = declaration.clone();
+        let declared = options.declaration(name)?;
+        let checked = declared.as_ref().map(|declared| declared.declaration.clone());
         let check = move |columns: &Columns| checked.iter().try_for_each(|declaration| columns.check(declaration));
         check(&columns)?;
         let read = move || -> Reading {
@@ -87,7 +85,20 @@ impl Table {
             check(&columns).map_err(|invalid| invalid.to_string())?;
             Ok(table.map(unum_sdk::Table::snapshot))
         };
-        Ok(Self { declaration, ..Self::new(name, Box::new(read)) })
+        Ok(Self { declared, ..Self::new(name, Box::new(read)) })
+    }
+
+    pub(crate) fn of_histogram<const N: usize>(name: &str, histogram: &Histogram<N>) -> Result<Self, Invalid> {
+        check_name(name)?;
+        let schema = histogram.schema(name)?;
+        let mut key = Vec::from_iter(schema.columns.iter().map(|column| column.name.clone()));
+        let counters = key.split_off(key.len() - 1);
+        let declared = Some(Declared::new(name, key, counters)?);
+
+        // A node's counters start at zero, even if an earlier node has published the histogram.
+        let (histogram, start) = (histogram.clone(), histogram.counts());
+        let read = move || Ok(Some(unum_sdk::Table::of(schema.clone(), histogram.rows_since(&start)).snapshot()));
+        Ok(Self { declared, ..Self::new(name, Box::new(read)) })
     }
 
     /// Calls the provider, unless it is still running. The rows of a late call are outdated, and are discarded.
@@ -110,6 +121,14 @@ impl Table {
         };
         reading.map_err(|error| error.to_string())?
     }
+}
+
+fn check_name(name: &str) -> Result<(), Invalid> {
+    if is_built_in(name) {
+        let what = format!("{name} is the name of a built-in table, or is reserved");
+        return Err(Invalid::new(what, "choose another, for example with your program's name as a prefix"));
+    }
+    Ok(())
 }
 
 /// Checks the program's tables as a whole, and adds `node_info`.

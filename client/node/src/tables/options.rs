@@ -4,10 +4,11 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use serde::Deserialize;
-use unum_proto::model::TableDeclaration;
+use unum_proto::model::CounterRoles;
 use unum_sdk::{DataType, Invalid};
 
 use super::columns::Columns;
+use super::declarations::Declared;
 use super::probe::{self, Fields};
 
 /// Finds the fields of a row type, given its table's name.
@@ -21,6 +22,8 @@ pub struct TableOptions<R> {
     declared: Vec<(String, DataType)>,
     key: Vec<String>,
     counters: Vec<String>,
+    /// The counters of requests, failures and seconds.
+    roles: [Option<String>; 3],
     is_partial: bool,
     row: PhantomData<fn(R)>,
 }
@@ -49,6 +52,7 @@ impl<R> TableOptions<R> {
             declared: Vec::new(),
             key: Vec::new(),
             counters: Vec::new(),
+            roles: Default::default(),
             is_partial: false,
             row: PhantomData,
         }
@@ -75,25 +79,49 @@ impl<R> TableOptions<R> {
         Self { counters: columns.into_iter().map(Into::into).collect(), ..self }
     }
 
+    /// Declares the counter of requests. A rollout's guard then judges the table without a rule.
+    pub fn requests(mut self, column: impl Into<String>) -> Self {
+        self.roles[0] = Some(column.into());
+        self
+    }
+
+    /// Declares the counter of those [requests](Self::requests) that have failed.
+    pub fn failures(mut self, column: impl Into<String>) -> Self {
+        self.roles[1] = Some(column.into());
+        self
+    }
+
+    /// Declares the counter of the total time of the [requests](Self::requests), in seconds or as a `Duration`.
+    pub fn seconds(mut self, column: impl Into<String>) -> Self {
+        self.roles[2] = Some(column.into());
+        self
+    }
+
     /// Says that the table omits some keys, as a top ten does. A key that appears may then have older counts.
     pub fn partial(self) -> Self {
         Self { is_partial: true, ..self }
     }
 
     /// Returns `None` if there is neither a key nor a counter.
-    pub(super) fn declaration(&self, table: &str) -> Result<Option<TableDeclaration>, Invalid> {
-        if self.is_partial && self.counters.is_empty() {
+    pub(super) fn declaration(&self, table: &str) -> Result<Option<Declared>, Invalid> {
+        let parse = |names: &[String]| names.iter().map(|name| name.parse()).collect::<Result<Vec<_>, Invalid>>();
+        let roles = CounterRoles::new(table, self.roles.each_ref().map(Option::as_deref))?;
+        let mut counters = parse(&self.counters)?;
+        for column in roles.iter().flat_map(CounterRoles::columns) {
+            if !counters.contains(column) {
+                counters.push(column.clone());
+            }
+        }
+
+        if self.is_partial && counters.is_empty() {
             return Err(Invalid::new(format!("table {table} is partial, but has no counters"), "declare some"));
         }
-        if self.key.is_empty() && self.counters.is_empty() {
+        if self.key.is_empty() && counters.is_empty() {
             return Ok(None);
         }
-        let parse = |names: &[String]| names.iter().map(|name| name.parse()).collect::<Result<_, Invalid>>();
-        let process = format!("{:032x}", rand::random::<u128>());
-        let mut declaration =
-            TableDeclaration::new(table.parse()?, parse(&self.key)?, parse(&self.counters)?, &process)?;
-        declaration.is_partial = self.is_partial;
-        Ok(Some(declaration))
+        let mut declared = Declared::new(table, parse(&self.key)?, counters)?;
+        declared.declaration.is_partial = self.is_partial;
+        Ok(Some(Declared { roles, ..declared }))
     }
 
     pub(super) fn columns(&self, table: &str) -> Result<Columns, Invalid> {
@@ -110,6 +138,7 @@ impl<R> fmt::Debug for TableOptions<R> {
             .field("declared", &self.declared)
             .field("key", &self.key)
             .field("counters", &self.counters)
+            .field("roles", &self.roles)
             .finish_non_exhaustive()
     }
 }
