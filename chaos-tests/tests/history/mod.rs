@@ -3,4 +3,5 @@
 mod export;
 mod history_retention;
 mod history_totals;
+mod quantiles;
 mod samples;

@@ -29,6 +29,7 @@ mod evaluation;
 pub mod expr;
 pub mod fallible;
 pub mod functions;
+mod histogram_quantile;
 pub mod intervals;
 mod json_extremes;
 pub mod json_table;

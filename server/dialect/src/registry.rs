@@ -7,7 +7,7 @@ use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use super::functions::{all, collation};
 use super::logical_functions::{Callee, Planned};
 use super::operator::Operator;
-use super::{bounded_aggregates, intervals, list_aggregates, lower, percentile, sleep};
+use super::{bounded_aggregates, histogram_quantile, intervals, list_aggregates, lower, percentile, sleep};
 
 /// Unum's scalar functions, which replace DataFusion's functions of the same name.
 pub fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
@@ -21,8 +21,8 @@ pub fn functions() -> impl Iterator<Item = Arc<ScalarUDF>> {
 
 /// Unum's own aggregate functions.
 pub fn aggregates() -> impl Iterator<Item = Arc<AggregateUDF>> {
-    let percentile = bounded_aggregates::always(&percentile::function());
-    list_aggregates::functions().map(|function| bounded_aggregates::always(&function)).chain([percentile])
+    let quantiles = [percentile::function(), histogram_quantile::function()].map(Arc::new);
+    list_aggregates::functions().chain(quantiles).map(|function| bounded_aggregates::always(&function))
 }
 
 /// Removes the disallowed aggregates from DataFusion's list, and applies resource limits to the rest.

@@ -119,7 +119,7 @@ pub(super) const FUNCTIONS: Equivalents = &[
     ("EXTRACT(HOUR FROM time)", "datepart"),
     ("ORDER BY with LIMIT, or FIRST_VALUE(value) OVER (ORDER BY …)", "first last top topk max_by min_by argmax"),
     ("AVG(value)", "average avg_over_time"),
-    ("PERCENTILE_CONT(0.95) WITHIN GROUP (ORDER BY value)", "percentile quantile p95 p99 histogram_quantile"),
+    ("PERCENTILE_CONT(0.95) WITHIN GROUP (ORDER BY value), or HISTOGRAM_QUANTILE(0.95, le, count) for buckets", "percentile quantile p95 p99"),
     ("JSON_EXTRACT(json, '$.name')", "json_extract_path_text jsonb_extract_path_text"),
     ("CHAR_LENGTH(text)", "len"),
     ("SLEEP(seconds)", "pg_sleep"),

@@ -122,6 +122,7 @@ fn usage<'a>(name: &str, session: &'a SessionState) -> Option<&'a str> {
     Some(match name {
         "date_bin" => "DATE_BIN(INTERVAL 5 MINUTE, time)",
         "date_trunc" => "DATE_TRUNC('hour', time)",
+        "histogram_quantile" => "HISTOGRAM_QUANTILE(0.99, le, count)",
         "percentile_cont" => "percentile_cont(0.95) WITHIN GROUP (ORDER BY x)",
         _ => {
             let scalar = session.scalar_functions().get(name).and_then(|function| function.documentation());
