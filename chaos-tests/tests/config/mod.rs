@@ -4,3 +4,5 @@ mod config_files;
 mod fleet_config;
 mod rollouts;
 mod rollouts_guard;
+mod services;
+mod teams;

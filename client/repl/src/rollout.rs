@@ -16,6 +16,9 @@ const PROGRESS: &str = "SELECT change_id, state, reason IS NOT NULL AS has_reaso
 const EVIDENCE: &str = "SELECT CONCAT_WS(': ', CONCAT('stage ', stage), verdict, CONCAT(node_type, '/', node_id), summary) \
     AS line, IF(verdict = 'worse', COALESCE(query, ''), '') AS query FROM inspection.rollout_evidence";
 
+const VERDICTS: &str = "SELECT CONCAT_WS(': ', CONCAT('stage ', stage), verdict, node_type, summary) AS line \
+    FROM inspection.rollout_verdicts";
+
 fn has_word(sql: &str, words: &[&str]) -> bool {
     let mut own = sql.split(|c: char| c.is_whitespace() || c == ';');
     own.any(|own| words.iter().any(|word| own.eq_ignore_ascii_case(word)))
@@ -76,7 +79,8 @@ async fn print_steps(client: &Client, printed: &mut BTreeMap<u64, String>) -> Re
     Ok(())
 }
 
-/// Prints a rollout's steps until it ends or needs a decision, and then its evidence. Returns whether it completed.
+/// Prints a rollout's steps until it ends or needs a decision, and then its evidence and verdict. Returns whether it
+/// completed, or is an experiment that has its verdict.
 ///
 /// # Errors
 /// If the rollout does not exist, or the cluster or the output fails.
@@ -94,7 +98,7 @@ pub async fn follow(client: &Client, change: u64, out: &mut (dyn Write + Send)) 
         match row.get::<String>("state")?.as_str() {
             "applying" | "baking" | "rolling back" => {}
             "paused" if row.get::<bool>("has_reason")? => {}
-            state => break state == "completed",
+            state => break matches!(state, "completed" | "experiment"),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
@@ -105,7 +109,30 @@ pub async fn follow(client: &Client, change: u64, out: &mut (dyn Write + Send)) 
             print(out, &format!("  {query};"))?;
         }
     }
+    print_verdict(client, change, out).await?;
     Ok(is_completed)
+}
+
+async fn print_verdict(client: &Client, change: u64, out: &mut (dyn Write + Send)) -> Result<(), Error> {
+    let estimates = match client.query(&format!("{VERDICTS} WHERE change_id = {change} ORDER BY stage, measure")).await
+    {
+        // A replica of 0.5.0 gives no verdicts.
+        Err(error) if error.diagnostic().code == DiagnosticCode::UnknownTable => return Ok(()),
+        estimates => estimates?,
+    };
+    for row in estimates.rows() {
+        print(out, &row.get::<String>("line")?)?;
+    }
+
+    let sql =
+        format!("SELECT state, verdict FROM inspection.rollouts WHERE change_id = {change} AND verdict IS NOT NULL");
+    for row in client.query(&sql).await?.rows() {
+        print(out, &format!("verdict: {}", row.get::<String>("verdict")?))?;
+        if row.get::<String>("state")? == "experiment" {
+            print(out, &format!("to decide, run RESUME CHANGE {change} or ROLLBACK CHANGE {change}"))?;
+        }
+    }
+    Ok(())
 }
 
 fn print(out: &mut dyn Write, line: &str) -> Result<(), Error> {

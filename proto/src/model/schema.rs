@@ -55,13 +55,13 @@ impl TableSchema {
         Self::within(COLUMNS_MAX, name, columns)
     }
 
-    /// Like [`Self::new`], with room for the column that the history adds to a table with counters.
+    /// Like [`Self::new`], with room for the three columns that the history adds to a table with counters.
     ///
     /// # Errors
     /// As for [`Self::new`].
     #[doc(hidden)]
     pub fn stored(name: TableName, columns: Vec<Column>) -> Result<Self, Invalid> {
-        Self::within(COLUMNS_MAX + 1, name, columns)
+        Self::within(COLUMNS_MAX + 3, name, columns)
     }
 
     fn within(columns_max: usize, name: TableName, columns: Vec<Column>) -> Result<Self, Invalid> {

@@ -79,6 +79,7 @@ registry! {
     pub(crate) presences: nodes::presence::Presences,
     pub(crate) operator_tables: tables::operator::Definitions,
     pub(crate) receipts: tables::operator::Receipts,
+    pub(crate) milestones: nodes::milestones::MilestoneRecords,
 }
 
 impl State {

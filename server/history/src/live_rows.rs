@@ -1,10 +1,10 @@
-//! Hides what a sample adds to a table with declared counters: the column of marks, and the rows and nodes of processes
+//! Hides what a sample adds to a table with declared counters: the added columns, and the rows and nodes of processes
 //! that had already ended. See `unum_catalog::tables::producers`.
 
 use arrow::array::BooleanArray;
 use arrow::compute::FilterBuilder;
 use unum_catalog::NodeStatus;
-use unum_catalog::tables::producers::{Mark, mark_position};
+use unum_catalog::tables::producers::{Mark, added_position};
 use unum_proto::model::NodeKey;
 
 use crate::columns::{Reading, value};
@@ -26,22 +26,20 @@ impl SpanReader {
     }
 
     pub(crate) fn has_marks(&self) -> bool {
-        mark_position(&self.columns).is_some()
+        added_position(&self.columns).is_some()
     }
 
-    /// Like [`Self::versions`], without the marks and the rows of ended processes. Corrects the counts of `readings`.
+    /// Like [`Self::versions`], without the added columns and the rows of ended processes. Corrects the counts of `readings`.
     pub(crate) fn live_versions(
         &mut self,
         node: &NodeKey,
         readings: &mut [Reading],
         mut emit: impl FnMut(Slice) -> Result<()>,
     ) -> Result<()> {
-        if !self.has_marks() {
-            return self.versions(node, readings, emit);
-        }
+        let Some(added) = added_position(&self.columns) else { return self.versions(node, readings, emit) };
         let stored = self.readings(node)?;
         self.versions(node, &stored, |Slice { versions, mut columns }| {
-            let marks = columns.pop().expect("the marks are read");
+            let marks = columns.split_off(added).pop().expect("the marks are read");
             let has_ended = |row: usize| Mark::decode(value(&marks, row)).is_some_and(|mark| mark.has_ended);
             let is_live = Vec::from_iter((0..versions.len()).map(|row| !has_ended(row)));
             let mut live = Vec::new();

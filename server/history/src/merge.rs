@@ -13,7 +13,7 @@ use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::FilterBuilder;
 use unum_catalog::KnownSchema;
 use unum_catalog::history::BLOCK_SAMPLES;
-use unum_catalog::tables::producers::mark_position;
+use unum_catalog::tables::producers::added_position;
 use unum_proto::model::{Column, DataType, NodeKey};
 
 use crate::chunk::{SAMPLE_CHUNK_BYTES_MAX, SEALED_CHUNK_BYTES_MAX};
@@ -98,7 +98,7 @@ impl SpanReader {
         let indexes = span.sources.iter().map(|source| store.index(&source.file, source.position));
         let indexes = indexes.collect::<Result<Vec<_>>>()?;
         let schema = Arc::clone(&indexes[0].schema);
-        let marks = mark_position(&schema.columns).map(|position| &schema.columns[position]);
+        let marks = added_position(&schema.columns).and(schema.columns.last());
         let is_requested = |column: &&Column| {
             marks == Some(column) || columns.is_none_or(|all| all.iter().any(|c| c == column.name.as_str()))
         };

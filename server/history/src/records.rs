@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use unum_catalog::tables::producers::without_mark;
+use unum_catalog::tables::producers::without_added;
 use unum_catalog::{Piece, Provenance, SampleRecord, Snapshot};
 use unum_proto::model::{NodeKey, PackedRowsBuilder, TableName};
 
@@ -47,7 +47,7 @@ impl Store {
             let table = span.table().name.clone();
             let mut reader = SpanReader::open(self, span, None, nodes, memory)?;
             if table != nodes_table {
-                records.push(SampleRecord::Schema(without_mark(&reader.schema)));
+                records.push(SampleRecord::Schema(without_added(&reader.schema)));
             }
             while let Some((node, mut readings)) = reader.next_live_node()? {
                 let rows = NodeRows::read(&mut reader, &node, &mut readings, |row_bytes| {

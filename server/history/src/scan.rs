@@ -5,15 +5,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
-use unum_catalog::KnownSchema;
 use unum_catalog::tables::columnar;
 use unum_catalog::tables::producers::MARK_COLUMN;
+use unum_catalog::{KnownSchema, State};
 use unum_proto::model::{NodeKey, Row, TableName, ValueRef};
 
 use crate::columns::{self, Reading, Version};
 use crate::merge::{NodeFilter, Slice, SpanReader};
 use crate::units::Span;
-use crate::{Budget, Error, Reservation, Result, SampleRef, Store};
+use crate::{Budget, Error, Reservation, Result, SampleRef, Store, scan_state};
 
 const NODE_BYTES_DEFAULT: usize = 256 * 1024 * 1024;
 
@@ -38,6 +38,8 @@ pub struct ScanRequest {
     pub node_bytes_max: usize,
     /// Accounts for the scan's buffers and results.
     pub budget: Option<Arc<dyn Budget>>,
+    /// A state whose latest sample has no file. If `samples` ends with that sample, it is read from the state.
+    pub unwritten: Option<Arc<State>>,
 }
 
 impl ScanRequest {
@@ -51,6 +53,7 @@ impl ScanRequest {
             with_rows: true,
             node_bytes_max: NODE_BYTES_DEFAULT,
             budget: None,
+            unwritten: None,
         }
     }
 
@@ -108,6 +111,8 @@ pub struct Scan {
     request: ScanRequest,
     spans: std::vec::IntoIter<Span>,
     reader: Option<SpanReader>,
+    /// The nodes of the unwritten sample, which follow all spans.
+    unwritten: std::vec::IntoIter<NodeHistory>,
 }
 
 impl Store {
@@ -115,9 +120,13 @@ impl Store {
     ///
     /// # Errors
     /// If a sample is missing or does not contain the table.
-    pub fn scan(&self, request: ScanRequest) -> Result<Scan> {
-        let spans = self.units().plan(&request.table, &request.samples)?;
-        Ok(Scan { store: self.clone(), request, spans: spans.into_iter(), reader: None })
+    pub fn scan(&self, mut request: ScanRequest) -> Result<Scan> {
+        let unwritten_id = request.unwritten.as_ref().map(|state| state.history().latest_id());
+        if request.samples.pop_if(|sample| Some(sample.id) == unwritten_id).is_none() {
+            request.unwritten = None;
+        }
+        let spans = self.units().plan(&request.table, &request.samples)?.into_iter();
+        Ok(Scan { store: self.clone(), request, spans, reader: None, unwritten: Default::default() })
     }
 
     /// Returns, in ascending order, every node that has a table in any of the samples. It may include nodes that have
@@ -145,7 +154,12 @@ impl Scan {
                 }
             }
             self.reader = None;
-            let Some(span) = self.spans.next() else { return Ok(None) };
+            let Some(span) = self.spans.next() else {
+                if let Some(state) = self.request.unwritten.take() {
+                    self.unwritten = read_unwritten(&state, &self.request)?.into_iter();
+                }
+                return Ok(self.unwritten.next());
+            };
             let ScanRequest { columns, nodes, budget, .. } = &self.request;
             let memory = Reservation::new(budget.clone());
             self.reader = Some(SpanReader::open(&self.store, span, Some(columns), nodes, &memory)?);
@@ -159,10 +173,26 @@ impl Iterator for Scan {
     fn next(&mut self) -> Option<Self::Item> {
         let result = self.read_next();
         if result.is_err() {
-            (self.spans, self.reader) = Default::default();
+            (self.spans, self.reader, self.request.unwritten) = Default::default();
         }
         result.transpose()
     }
+}
+
+/// Reads the rows that the state's latest sample would store.
+fn read_unwritten(state: &State, request: &ScanRequest) -> Result<Vec<NodeHistory>> {
+    let Some(table) = state.tables.get(&request.table) else { return Ok(Vec::new()) };
+    let sample = state.history().latest_id();
+    let wanted = |node: &NodeKey| request.nodes.as_ref().is_none_or(|accepts| accepts(node));
+    let marked = request.reads_marks().then(|| state.table_with_marks(table, sample, &wanted)).flatten();
+    let table = marked.unwrap_or_else(|| table.of_nodes(wanted));
+
+    let reserve = |item: Result<NodeHistory>| {
+        let mut item = NodeHistory { memory: Reservation::new(request.budget.clone()), ..item? };
+        item.memory.resize(2 * columns::memory_bytes(&item.columns))?;
+        Ok(item)
+    };
+    scan_state(state, &table, sample, &request.columns).map(reserve).collect()
 }
 
 fn read_node(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, NullArray};
 use unum_catalog::tables::columnar;
-use unum_catalog::tables::producers::mark_position;
+use unum_catalog::tables::producers::added_position;
 use unum_catalog::{NodeStatus, Provenance, Snapshot, State, StoredRows, Table};
 use unum_proto::model::{NodeKey, ValueRef};
 
@@ -27,7 +27,7 @@ pub(crate) fn node_rows<'a>(
     sample: u64,
 ) -> impl Iterator<Item = Result<NodeRows<'a, impl Iterator<Item = StateRow<'a>>>>> {
     let name = &table.schema.name;
-    let has_marks = mark_position(&table.schema.columns).is_some();
+    let has_marks = added_position(&table.schema.columns).is_some();
     table.snapshots.iter().map(move |(key, snapshot)| {
         let count = table.packed_runs(key, snapshot).map(|run| run.rows.len() as u64).sum();
         let mut reading = Reading { sample, status: NodeStatus::Removed, came: snapshot.came(), rows: count };

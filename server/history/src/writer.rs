@@ -62,7 +62,10 @@ impl Writer {
         for (name, since) in tables.iter().filter(|(name, _)| names.insert(name.as_str())) {
             let absent = || Error::Invalid(format!("cannot sample table {name}: it is not in the catalog"));
             let table = &**state.tables.get(name).ok_or_else(absent)?;
-            stored.push((state.table_with_marks(table, sample.id).map_or(Cow::Borrowed(table), Cow::Owned), *since));
+            stored.push((
+                state.table_with_marks(table, sample.id, &|_| true).map_or(Cow::Borrowed(table), Cow::Owned),
+                *since,
+            ));
         }
         let stored = Vec::from_iter(stored.iter().map(|(table, since)| (table.as_ref(), *since)));
         let mut file = self.store.create_file()?;

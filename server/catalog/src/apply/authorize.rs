@@ -13,7 +13,7 @@ use crate::access::rights::{ActiveRoles, Denied, Rights};
 use crate::change::CatalogChange;
 use crate::settings::{Assignment, ConfigIntent, Setting, rollout};
 use crate::tables::{kills, operator, table_options, views};
-use crate::{Command, State, history, rules};
+use crate::{Command, State, history};
 
 impl State {
     /// Authorizes `command` for `user` in the current state. The error names the missing privilege.
@@ -58,8 +58,10 @@ impl State {
             }
             Command::StoredChange { change: Kind::Kill(_), .. } => kills::permit(&rights),
             Command::StoredChange { change: Kind::History(_), .. } => history::permit(&rights),
-            Command::StoredChange { change: Kind::Rules(_), .. } => rules::permit(&rights),
-            Command::StoredChange { change: Kind::RecordEvent(event), .. } => super::event::permit(&rights, event),
+            Command::StoredChange { change: Kind::Rules(change), .. } => self.permit_rule_change(&rights, change),
+            Command::StoredChange { change: Kind::RecordEvent(event), .. } => {
+                super::event::permit(self.apply_rules(), &rights, event)
+            }
             Command::StoredChange { change: Kind::StartRollout(start), .. } => {
                 self.permit_intent(&rights, &rollout::proposal_of(start).map_err(Denied)?.wish)
             }

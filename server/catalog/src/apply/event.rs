@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use unum_proto::model::{DataType, Kept, NodeKey, TableSchema, TableSnapshot, Value};
+use unum_proto::model::{DataType, Kept, NodeKey, NodeName, TableSchema, TableSnapshot, Value};
 use unum_proto::schemas::evidence::EVENTS;
 use unum_proto::stored::RecordEvent;
 
 use crate::KnownSchema;
 use crate::access::{Denied, Privilege, Rights, Scope};
+use crate::replay::ApplyRules;
 use crate::transition::Transition;
 
 const RETENTION: Kept = Kept { rows: 1_000, ..Kept::ALL };
@@ -37,16 +38,19 @@ fn target(event: &RecordEvent) -> Option<NodeKey> {
     NodeKey::parse(node_type, id).ok()
 }
 
-/// Authorizes recording an event. This requires `NODE_ADMIN` or the privilege to push as the event's target, whose
-/// holder could push the same row anyway.
-pub(crate) fn permit(rights: &Rights, event: &RecordEvent) -> Result<(), Denied> {
-    match rights.has(&Privilege::NodeAdmin) {
-        true => Ok(()),
-        false => rights.need(
-            &Privilege::Push(target(event).map_or(Scope::All, Scope::Node)),
-            "record this event without NODE_ADMIN",
-        ),
+/// The nodes that an event concerns.
+fn scope(event: &RecordEvent) -> Scope {
+    event.node_type.parse().map_or_else(|_| target(event).map_or(Scope::All, Scope::Node), Scope::Type)
+}
+
+/// Authorizes recording an event. This requires `NODE_ADMIN`, the privilege to configure the event's target, or the
+/// privilege to push as that target, whose holder could push the same row anyway.
+pub(crate) fn permit(rules: ApplyRules, rights: &Rights, event: &RecordEvent) -> Result<(), Denied> {
+    let configures = rules.lets_teams_describe_services() && rights.has(&Privilege::Config(scope(event)));
+    if configures || rights.has(&Privilege::NodeAdmin) {
+        return Ok(());
     }
+    rights.need(&Privilege::Push(scope(event)), "record this event without NODE_ADMIN")
 }
 
 fn validate(RecordEvent { kind, message, .. }: &RecordEvent) -> Result<(), String> {
@@ -67,6 +71,11 @@ impl Transition<'_> {
         if target.is_none() && !event.target.is_empty() {
             return Err(format!("unknown node {}; specify type/id as in SELECT * FROM nodes", event.target));
         }
+        let is_known = |node_type: NodeName| !self.state.is_unused_type(&node_type);
+        let node_type = Some(&event.node_type).filter(|node_type| !node_type.is_empty());
+        if let Some(unknown) = node_type.filter(|node_type| !node_type.parse().is_ok_and(is_known)) {
+            return Err(format!("unknown node type {unknown}; see SELECT DISTINCT node_type FROM nodes"));
+        }
         let node = NodeKey::of_replica(event.replica.into());
         if !self.state.is_there(&node) {
             return Err(format!("replica {} has not published its node yet; retry in a few seconds", event.replica));
@@ -76,7 +85,7 @@ impl Transition<'_> {
             "kind" => event.kind.as_str().into(),
             "message" => event.message.as_str().into(),
             "user" => self.by.as_ref().map(ToString::to_string).into(),
-            "target" => target.as_ref().map(ToString::to_string).into(),
+            "target" => node_type.cloned().or_else(|| target.as_ref().map(ToString::to_string)).into(),
             _ => Value::Null,
         };
         let row = COLUMNS.iter().map(|(name, ..)| value(name)).collect();

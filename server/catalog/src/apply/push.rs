@@ -92,6 +92,7 @@ impl Transition<'_> {
             let advances = previous.is_none_or(|old| (node.epoch, node.sequence) > (old.epoch, old.sequence));
             assert!(advances, "node {key} regressed to epoch {} sequence {}", node.epoch, node.sequence);
         }
+        self.record_version(previous, &node.description);
         if self.state.nodes.len() >= NODES_MAX && known.is_none() {
             self.forget_oldest_removed();
         }

@@ -4,8 +4,9 @@
 use unum_proto::model::{FeatureLevel, Invalid};
 use unum_proto::stored::change::Kind as ChangeKind;
 use unum_proto::stored::history_step::Kind as HistoryStep;
+use unum_proto::stored::rule_change::Kind as RuleKind;
 use unum_proto::stored::rule_step::Kind as RuleStep;
-use unum_proto::stored::{ReportDetails, RuleResults, UnsampledResults};
+use unum_proto::stored::{ReportDetails, RuleChange, RuleResults, UnsampledResults};
 
 use super::Command;
 use crate::change::CatalogChange;
@@ -54,6 +55,14 @@ impl Command {
 /// The feature level that introduced a kind of change.
 pub(super) fn of_change(change: &ChangeKind) -> FeatureLevel {
     match change {
+        ChangeKind::Rules(RuleChange { kind: Some(RuleKind::Create(create)) })
+            if create.definition.as_ref().is_some_and(|rule| !rule.node_type.is_empty()) =>
+        {
+            FeatureLevel::V6
+        }
+        ChangeKind::RecordEvent(event) if !event.node_type.is_empty() => FeatureLevel::V6,
+        ChangeKind::StartRollout(start) if start.is_experiment => FeatureLevel::V6,
+        ChangeKind::StepRollout(step) if step.judgement.is_some() => FeatureLevel::V6,
         ChangeKind::CreateView(_)
         | ChangeKind::DropViews(_)
         | ChangeKind::Kill(_)

@@ -13,6 +13,7 @@ mod fleet;
 mod history;
 mod holds;
 mod in_memory;
+mod milestones;
 mod operator_tables;
 mod pace;
 mod presence;
@@ -107,6 +108,7 @@ fn protobuf_workloads() -> Vec<Workload> {
         pace::WORKLOADS,
         presence::WORKLOADS,
         operator_tables::WORKLOADS,
+        milestones::WORKLOADS,
     ]
     .concat()
 }

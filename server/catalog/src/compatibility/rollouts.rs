@@ -3,7 +3,7 @@
 use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::stored::RolloutAction::{self, Advance, Bake, Force, MarkUntested, Pause, Resume, Suspend, Trip};
 use unum_proto::stored::change::Kind;
-use unum_proto::stored::{RolloutStage, RolloutState, RolloutStep, StartRollout};
+use unum_proto::stored::{Judgement, RolloutEstimate, RolloutStage, RolloutState, RolloutStep, StartRollout};
 
 use super::config::{self, proposal, publish, report, roll_back, set, wish};
 use super::recorder::{Recorder, Workload, node};
@@ -11,10 +11,18 @@ use crate::settings::rollout::encode_proposal;
 use crate::settings::{ConfigIntent, ConfigStep};
 use crate::{Command, State};
 
-pub(super) const WORKLOADS: &[Workload] =
-    &[stages_start_once_and_in_order, rollback_spares_later_changes, users_can_end_the_last_stage];
+pub(super) const WORKLOADS: &[Workload] = &[
+    stages_start_once_and_in_order,
+    rollback_spares_later_changes,
+    users_can_end_the_last_stage,
+    experiment_waits_for_a_user,
+];
 
 pub(super) fn start(log: &mut Recorder, stages: &[&[&str]]) -> ChangeId {
+    start_as(log, stages, false)
+}
+
+fn start_as(log: &mut Recorder, stages: &[&[&str]], is_experiment: bool) -> ChangeId {
     let ids = stages.concat();
     ids.iter().for_each(|id| publish(log, id, &[["k", "1", "integer"]]));
     let mut wish = wish(log, &ids, "k", "2", None).for_types();
@@ -25,7 +33,7 @@ pub(super) fn start(log: &mut Recorder, stages: &[&[&str]]) -> ChangeId {
     let nodes = stages.iter().map(|ids| ids.iter().map(|id| node(id).to_string()).collect());
     let stages = nodes.map(|nodes| RolloutStage { nodes, ..RolloutStage::default() }).collect();
     let proposal = encode_proposal(&proposal);
-    log.statement(Kind::StartRollout(StartRollout { proposal, stages, ..StartRollout::default() }));
+    log.statement(Kind::StartRollout(StartRollout { proposal, stages, is_experiment, ..StartRollout::default() }));
     log.state.revision.into()
 }
 
@@ -85,4 +93,22 @@ fn users_can_end_the_last_stage(log: &mut Recorder) {
     let states = [cancelled, rolled_back].map(|id| log.state.rollout(id).unwrap().state());
     assert_eq!(states, [RolloutState::Cancelled, RolloutState::RolledBack]);
     assert_eq!(requests(log), ["b=1"]);
+}
+
+fn experiment_waits_for_a_user(log: &mut Recorder) {
+    let id = start_as(log, &[&["a"], &["b"]], true);
+    steps(log, id, &[Bake, Pause, Resume]);
+    for changed_nodes in [1, 2] {
+        let judgement = Some(Judgement { estimates: vec![RolloutEstimate { changed_nodes, ..Default::default() }] });
+        let version = log.state.rollout(id).unwrap().version;
+        let step = RolloutStep { change: id.into(), version, action: Bake.into(), judgement, ..Default::default() };
+        log.statement(Kind::StepRollout(step));
+    }
+    let judgement = log.state.rollout(id).unwrap().stages[0].judgement.as_ref();
+    assert_eq!(judgement.unwrap().estimates[0].changed_nodes, 1, "a stage is judged once");
+
+    steps(log, id, &[Advance]);
+    assert_eq!(requests(log), ["a=2"]);
+    steps(log, id, &[Resume, Advance, Bake, Advance]);
+    assert_eq!(log.state.rollout(id).unwrap().state(), RolloutState::Completed);
 }

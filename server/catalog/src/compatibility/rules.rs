@@ -22,6 +22,7 @@ pub(super) fn statement(change: Change) -> Kind {
 
 pub(super) fn rule(name: &str) -> RuleDefinition {
     RuleDefinition {
+        node_type: String::new(),
         dialect: 0,
         name: name.into(),
         severity: Severity::Warning.into(),

@@ -107,6 +107,7 @@ fn audit_log(log: &mut Recorder) {
 fn events(log: &mut Recorder) {
     let event = |kind: &str, bytes: usize, target: &str| {
         Kind::RecordEvent(RecordEvent {
+            node_type: String::new(),
             replica: 1,
             kind: kind.into(),
             message: "m".repeat(bytes),

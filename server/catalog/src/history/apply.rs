@@ -15,6 +15,7 @@ use crate::TABLES_MAX;
 use crate::access::AUDIT_TABLE;
 use crate::change::Changed;
 use crate::transition::Transition;
+use crate::{Affected, State};
 
 /// The maximum number of samples in the index. Beyond this, the oldest block expires early.
 pub const SAMPLES_MAX: usize = 100_000;
@@ -33,6 +34,20 @@ const BASELINE_NAME_BYTES_MAX: usize = 64;
 const INTERVAL_S: RangeInclusive<u64> = 1..=DAY_S;
 const RETENTION_S: RangeInclusive<u64> = 1..=3650 * DAY_S;
 const BYTES: RangeInclusive<u64> = 1 << 10..=1 << 50;
+
+impl State {
+    /// This state with the sample that would be taken at `at_us`, which no file has. Returns `None` if sampling is off
+    /// or has not started.
+    pub fn with_unwritten_sample(&self, at_us: i64) -> Option<Self> {
+        if self.history.policy().is_paused {
+            return None;
+        }
+        let at_us = at_us.max(self.history.latest()?.at_us);
+        let mut state = self.clone();
+        Transition { state: &mut state, at_us, by: None, affected: &mut Affected::default() }.take_sample(false);
+        Some(state)
+    }
+}
 
 impl Transition<'_> {
     /// Applies a step proposed by a background task: takes a sample, summarizes or expires blocks, or marks samples as

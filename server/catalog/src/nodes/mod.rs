@@ -2,6 +2,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod fences;
+pub(crate) mod milestones;
 pub(crate) mod node;
 pub mod pace;
 pub(crate) mod presence;

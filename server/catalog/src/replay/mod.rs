@@ -133,6 +133,12 @@ since! {
         holds_fleets_of_findings,
         /// A new level's built-in rules replace those of the same name, unless a user has.
         revises_builtin_rules,
+        /// The history has the version and labels of each process with declared counters.
+        describes_producers,
+        /// The catalog records each node type's new versions and reset settings.
+        records_milestones,
+        /// `CONFIG` on a node type suffices to change its rules and to record its events.
+        lets_teams_describe_services,
     }
 }
 

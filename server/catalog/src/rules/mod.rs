@@ -4,6 +4,7 @@
 //! `apply`. A finding follows one row from its first appearance to its resolution.
 //!
 //! - `statements`: creating, dropping and disabling rules, and acknowledging findings.
+//! - `teams`: the rules of one node type, and who may change a rule.
 //! - `evaluation`: how a rule's result moves its findings from pending to firing to resolved.
 //! - `delta`: a result that lists only what differs from the open findings.
 //! - `incidents`: the changing severity and culprit of an incident, and the findings that it explains.
@@ -18,6 +19,7 @@ mod evaluation;
 mod incidents;
 mod record;
 mod statements;
+mod teams;
 #[cfg(test)]
 mod tests;
 
@@ -28,8 +30,9 @@ use unum_proto::stored::{Delivery, Finding, Rule, RuleCounters, RuleRow, Severit
 
 pub use self::incidents::{Explanations, INCIDENT_RULE, incident_details};
 pub use self::record::{RuleKey, RuleRecord};
+pub use self::teams::permit;
 use crate::State;
-use crate::access::{Denied, Privilege, Rights, TableVisibility};
+use crate::access::{Rights, TableVisibility};
 use crate::encoding::state_hash::Part;
 
 /// Maximum number of rules in a catalog.
@@ -66,14 +69,6 @@ pub const RESOLVED_MAX: usize = 10_000;
 
 /// A placeholder in a rule's table list for any table whose rows depend on the querying user, such as `mysql.user`.
 pub const ANY_TABLE: &str = "*";
-
-/// Checks that a user may change rules and acknowledge findings.
-///
-/// # Errors
-/// Names the missing privilege.
-pub fn permit(rights: &Rights) -> Result<(), Denied> {
-    rights.need(&Privilege::NodeAdmin, "change rules or acknowledge findings")
-}
 
 /// Whether a user may see a rule or finding that reads these tables: that requires all of their rows and columns.
 pub fn is_visible(reads: &[String], rights: &Rights) -> bool {

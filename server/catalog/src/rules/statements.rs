@@ -48,6 +48,7 @@ impl Transition<'_> {
                 if !or_replace && self.state.rules.rule(&definition.name).is_some() {
                     return Err(format!("rule {} already exists; use CREATE OR REPLACE RULE", definition.name));
                 }
+                self.state.rules.check_type(&definition)?;
                 self.create_rules(vec![definition], false)
             }
             Change::Restore(builtin) => self.create_rules(builtin.rules, true),

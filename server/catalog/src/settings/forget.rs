@@ -1,6 +1,8 @@
 //! Removing a setting's desired value. The nodes keep their current value and are free to change it, except that nodes
 //! with settings in memory return to their default.
 
+use std::collections::BTreeSet;
+
 use unum_proto::model::ChangeId;
 use unum_proto::stored::TypeValueState;
 
@@ -48,6 +50,10 @@ impl Transition<'_> {
                 draft.withdraw_request(setting, "the setting was reset");
             }
             let of_types = draft.state.type_keys_reset_by(nodes, key);
+            let of_nodes = settings.iter().map(|setting| &setting.node.node_type);
+            for node_type in BTreeSet::from_iter(of_nodes.chain(of_types.iter().map(|((own, _), _)| own))) {
+                draft.record_reset(node_type, key);
+            }
             draft.forget_own_values(key, settings, !of_types.is_empty())?;
             for (key, change) in of_types {
                 draft.withdraw_type_value(key, change);

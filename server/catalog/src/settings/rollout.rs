@@ -46,10 +46,15 @@ pub(crate) fn proposal_of(start: &StartRollout) -> Result<ConfigProposal, String
     postcard::from_bytes(&start.proposal).map_err(|error| format!("malformed rollout: {error}"))
 }
 
-/// Whether the rollout has no verdict yet.
+/// Whether the rollout has not ended.
 pub fn is_active(rollout: &Rollout) -> bool {
     use RolloutState::{Applying, Baking, Suspended, Untested};
     matches!(rollout.state(), Applying | Baking | Suspended | Untested)
+}
+
+/// Whether the rollout is an experiment that has its verdict, and waits for a user.
+pub fn awaits_decision(rollout: &Rollout) -> bool {
+    rollout.is_experiment && rollout.stages[0].judgement.is_some()
 }
 
 /// Why a rollout has stopped; empty if it has not. A pause that needs a decision comes before the guard's opinion.
@@ -100,9 +105,9 @@ impl Transition<'_> {
             *self.state = before;
             return Err(why);
         }
-        let StartRollout { stages, bake_s, guards, roles, .. } = start;
+        let StartRollout { stages, bake_s, guards, roles, is_experiment, .. } = start;
         let reference_sample = self.state.history().latest_id();
-        let mut rollout = Rollout { stages, bake_s, guards, reference_sample, ..Rollout::default() };
+        let mut rollout = Rollout { stages, bake_s, guards, reference_sample, is_experiment, ..Rollout::default() };
         self.become_author(&mut rollout, roles);
         self.start_stage(done.change, &mut rollout, 0);
         self.put_rollout(done.change.into(), Some(rollout));
@@ -131,6 +136,9 @@ impl Transition<'_> {
 
     fn resume(&mut self, id: ChangeId, rollout: &mut Rollout, roles: Option<String>) {
         self.become_author(rollout, roles);
+        if awaits_decision(rollout) {
+            rollout.is_experiment = false;
+        }
         if std::mem::take(&mut rollout.is_held) {
             self.release_targets(id);
         }
@@ -159,6 +167,7 @@ impl Transition<'_> {
 
     fn advance(&mut self, id: ChangeId, rollout: &mut Rollout) {
         rollout.stages[rollout.stage as usize].ended_at_us = Some(self.at_us);
+        rollout.is_experiment = false;
         let next = rollout.stage + 1;
         if next as usize == rollout.stages.len() {
             return rollout.set_state(RolloutState::Completed);
@@ -177,6 +186,10 @@ impl Transition<'_> {
         if !matches!(action, RolloutAction::Pause | RolloutAction::Resume | RolloutAction::Force) {
             step.evidence.truncate(EVIDENCE_MAX);
             (rollout.reason, rollout.stages[index].evidence) = (step.reason, step.evidence);
+        }
+        if rollout.stages[index].judgement.is_none() {
+            rollout.stages[index].judgement = step.judgement;
+            rollout.is_paused |= awaits_decision(&rollout);
         }
         match action {
             RolloutAction::Suspend => rollout.set_state(RolloutState::Suspended),

@@ -101,7 +101,8 @@ async fn attempts(
             config_outcome::check_canaries(&state, *change)?;
         }
         if let Some(clause) = &configure.options.rollout
-            && let Some(plan) = rollout::Plan::new(author, clause, &draft, drafted.change, &mut warnings)?
+            && let Some(plan) =
+                rollout::Plan::new(author, reader, clause, (&state, &draft), drafted.change, &mut warnings).await?
         {
             match plan.start(author, &state, proposal.command(), configure.options.dry_run).await? {
                 Some(made) => return Ok(CommittedChange { warnings, ..made }),

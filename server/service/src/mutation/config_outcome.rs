@@ -13,7 +13,7 @@ use unum_proto::schemas::current::SOURCE_PROBLEMS;
 use unum_proto::stored::{Rollout, RolloutState, TargetDetails};
 use unum_proto::stored_text;
 use unum_sql::configure::{ConfigOperation, Configure};
-use unum_sql::tables::rollouts::state_name;
+use unum_sql::tables::rollouts::{EXPERIMENT, state_name};
 use unum_sql::tables::unum::config::changes::is_failed;
 
 use crate::error::Error;
@@ -155,12 +155,12 @@ fn kept_after_cancel(state: &State, configure: &Configure) -> Option<String> {
     })
 }
 
-/// Describes a rollout that has not completed.
+/// Describes a rollout that has neither completed nor, as an experiment, reached its verdict.
 fn verdict(state: &State, change: ChangeId, rollout: &Rollout) -> Option<String> {
     let (name, stage, stages) = (state_name(state, rollout), rollout.stage + 1, rollout.stages.len());
     let reason = reason_of(rollout);
     let reason = if reason.is_empty() { String::new() } else { format!(": {reason}") };
-    (rollout.state() != RolloutState::Completed)
+    (!matches!(name, "completed" | EXPERIMENT))
         .then(|| format!("rollout {change}, stage {stage} of {stages}: {name}{reason}; see `unum rollout {change}`"))
 }
 

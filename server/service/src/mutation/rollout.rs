@@ -3,25 +3,33 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use arrow::array::AsArray;
+use arrow::compute::cast;
+use arrow::datatypes::DataType;
 use unum_catalog::access::TableVisibility;
 use unum_catalog::rules::is_visible;
 use unum_catalog::settings::rollout::{encode_proposal, is_active};
 use unum_catalog::tables::pushed_rows::rows;
 use unum_catalog::{Command, Proposal, State};
 use unum_common::clock;
-use unum_proto::model::{ChangeId, NodeKey};
+use unum_proto::model::{ChangeId, FeatureLevel, NodeKey};
 use unum_proto::stored::change::Kind;
 use unum_proto::stored::{RolloutAction, RolloutState, RolloutStep, StartRollout};
 use unum_proto::stored_text;
-use unum_sql::configure::{ConfigOperation, Configure, RolloutClause};
+use unum_sql::Read;
+use unum_sql::configure::{ConfigOperation, Configure, RolloutClause, planning_read};
 
+use super::config::ReadState;
 use super::config_outcome::CommittedChange;
 use super::{Author, TRIES_MAX, catalog};
 use crate::error::Error;
-use crate::rollout::{TABLES, is_inconclusive, stages};
+use crate::rollout::{CounterTable, TABLES, is_inconclusive, stages};
 
 /// The minimum number of history samples that the rollout guard needs from before the change.
 const SAMPLES_MIN: u64 = 3;
+
+/// The maximum number of samples in which a canary's traffic is looked for.
+const TRAFFIC_SAMPLES_MAX: u64 = 10;
 
 /// The built-in rule that sends the guard's alerts.
 const ALERT_RULE: &str = "rollout_stopped";
@@ -39,10 +47,11 @@ pub(super) struct Plan(StartRollout);
 
 impl Plan {
     /// Divides the nodes of a drafted change into stages. Returns `None` if all of them have the values already.
-    pub(super) fn new(
+    pub(super) async fn new(
         author: &Author<'_>,
+        reader: &impl ReadState,
         clause: &RolloutClause,
-        draft: &State,
+        (state, draft): (&Arc<State>, &State),
         change: ChangeId,
         warnings: &mut Vec<String>,
     ) -> Result<Option<Self>, Error> {
@@ -53,7 +62,12 @@ impl Plan {
             warnings.push("all nodes already have these values, so no rollout is needed".into());
             return Ok(None);
         }
-        check_evidence(author, clause, draft, &nodes)?;
+        if clause.is_experiment {
+            state.level().require(FeatureLevel::V6, "EXPERIMENT").or_else(|invalid| refused(invalid.to_string()))?;
+        }
+        let tables = CounterTable::of_traffic(state, nodes.iter().copied());
+        check_evidence(author, clause, draft, &nodes, &tables)?;
+        let busy = busy_programs(reader, state, &tables, clause).await?;
         if draft.rules().rule(ALERT_RULE).is_none_or(|rule| rule.is_disabled) {
             warnings.push(format!(
                 "rule {ALERT_RULE} is missing or disabled, so a rollback sends no alert; see RESTORE DEFAULT RULES"
@@ -61,10 +75,11 @@ impl Plan {
         }
         Ok(Some(Self(StartRollout {
             proposal: Vec::new(),
-            stages: stages(author.application, draft, change, &nodes, &clause.sizes),
+            stages: stages(author.application, draft, change, (&nodes, &busy), &clause.sizes),
             bake_s: clause.bake.as_secs(),
             guards: clause.guards.clone(),
             roles: session_roles(author),
+            is_experiment: clause.is_experiment,
         })))
     }
 
@@ -96,12 +111,38 @@ impl Plan {
     }
 }
 
+/// The nodes whose declared counters show recent traffic.
+async fn busy_programs(
+    reader: &impl ReadState,
+    state: &Arc<State>,
+    tables: &BTreeSet<CounterTable>,
+    clause: &RolloutClause,
+) -> Result<BTreeSet<NodeKey>, Error> {
+    let history = state.history();
+    let count = clause.bake.as_secs().div_ceil(history.policy().interval_s).clamp(2, TRAFFIC_SAMPLES_MAX);
+    let recent = history.samples_in(history.latest_id().saturating_sub(count)..=u64::MAX);
+    let readable = Vec::from_iter(recent.filter(|sample| !sample.is_lost).map(|sample| sample.id));
+    let samples = readable.first().zip(readable.last()).map_or(0..0, |(first, last)| *first..*last);
+
+    let mut busy = BTreeSet::new();
+    for sql in Vec::from_iter(tables.iter().filter_map(|table| table.traffic_query(state, &samples, "TRUE"))) {
+        for batch in reader.read_all(Arc::clone(state), Read::from(planning_read(&sql)?)).await? {
+            let names = [1, 0].map(|position| cast(batch.column(position), &DataType::Utf8));
+            let [Ok(types), Ok(ids)] = names else { return refused("internal error: node names are not text") };
+            let names = types.as_string::<i32>().iter().zip(ids.as_string::<i32>());
+            busy.extend(names.filter_map(|(node_type, id)| NodeKey::parse(node_type?, id?).ok()));
+        }
+    }
+    Ok(busy)
+}
+
 /// Rejects a rollout if the rollout guard would lack the data to evaluate its first stage.
 fn check_evidence(
     author: &Author<'_>,
     clause: &RolloutClause,
     state: &State,
     nodes: &BTreeSet<&NodeKey>,
+    declared: &BTreeSet<CounterTable>,
 ) -> Result<(), Error> {
     if state.history().policy().is_paused {
         return refused("a rollout needs the history, which is off; run ALTER HISTORY ON, or use CANARY");
@@ -114,9 +155,9 @@ fn check_evidence(
     }
     let rights = author.asker.rights(state, &author.roles()).map_err(unum_sql::Error::denied)?;
     let is_published = |table: &str| nodes.iter().any(|node| rows(state, node, table, []).next().is_some());
-    if let Some(table) =
-        TABLES.into_iter().find(|table| rights.seen(table) != TableVisibility::All && is_published(table))
-    {
+    let is_hidden = |table: &&str| rights.seen(table) != TableVisibility::All;
+    let of_databases = TABLES.into_iter().filter(is_hidden).find(|table| is_published(table));
+    if let Some(table) = of_databases.or_else(|| declared.iter().map(|table| table.name.as_str()).find(is_hidden)) {
         let denied = rights.unseen(table, &format!("cluster_{table}"));
         return Err(unum_sql::Error::Denied(format!("the rollout's guard cannot run: {denied}")).into());
     }

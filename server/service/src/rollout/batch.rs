@@ -11,6 +11,7 @@ use super::counters::{Counters, Readings};
 use super::evidence::Shown;
 use super::judge::{self, Period, Verdict};
 use super::observation::{Effect, Observation};
+use super::tables::RequestTable;
 use crate::query::Error;
 
 /// The minimum observation time before a lasting regression is reported, unless the `BAKE` period is shorter.
@@ -22,6 +23,9 @@ const SEARCHED_SAMPLES_MIN: u64 = 30;
 /// The minimum number of samples for which an uncertain regression is watched before it pauses the rollout. Otherwise,
 /// that takes two `BAKE` periods.
 const PROLONGED_SAMPLES_MIN: u64 = 4;
+
+/// Losses are counted for at most this many times the searched samples.
+const WHOLE_SEARCHES_MAX: u64 = 10;
 
 /// The IDs of the samples that bound a stage's periods.
 #[derive(Debug, Clone, Copy)]
@@ -43,6 +47,18 @@ pub(super) struct Timeline {
 impl Timeline {
     fn searched_samples(&self) -> u64 {
         (3 * self.bake_s / self.interval_s).max(SEARCHED_SAMPLES_MIN)
+    }
+
+    /// Bounds the cost of a stage that lasts for days, as an experiment can.
+    fn whole_samples_max(&self) -> u64 {
+        WHOLE_SEARCHES_MAX * self.searched_samples()
+    }
+
+    /// The samples that cover one bake before the rollout, and the last bake of the stage.
+    pub(super) fn bakes(&self) -> [Range<u64>; 2] {
+        let count = self.bake_s.div_ceil(self.interval_s).max(2);
+        let before = self.reference.saturating_sub(count).max(self.oldest)..self.reference;
+        [before, self.latest.saturating_sub(count).max(self.settled)..self.latest]
     }
 
     /// The part of `first..end` that is searched for readings.
@@ -106,6 +122,8 @@ fn start_of(readings: &Readings, seconds: f64) -> Option<u64> {
 pub(super) struct Batch {
     timeline: Timeline,
     controls: Controls,
+    /// The tables that count each changed node's requests by kind, by node ID.
+    tables: BTreeMap<String, Vec<RequestTable>>,
     before: Window,
     recent: Window,
     /// The samples since the stage began, and their loads. The `seconds` of those cover only the searched samples.
@@ -130,9 +148,10 @@ impl Batch {
         let readings = counters.readings(&all, &timeline.searched(start, latest)).await?;
         let searched = timeline.searched(settled, latest);
         let recent = Window::read(counters, (nodes, all.as_slice()), &readings, searched, bake_s).await?;
-        let samples = start.max(oldest)..latest;
+        let samples = start.max(oldest).max(latest.saturating_sub(timeline.whole_samples_max()))..latest;
         let loads = counters.loads(&all, &samples, &readings).await?;
-        Ok(Self { timeline, controls, before, recent, whole: (samples, loads) })
+        let tables = nodes.iter().map(|node| (node.id.to_string(), counters.request_tables(node))).collect();
+        Ok(Self { timeline, controls, tables, before, recent, whole: (samples, loads) })
     }
 
     fn period<'a>(&'a self, node: &NodeKey, loads: &'a Loads) -> Option<Period<'a>> {
@@ -152,7 +171,10 @@ impl Batch {
 
     pub(super) fn judge(&self, node: &NodeKey) -> Vec<Observation> {
         if self.before.loads(node).is_empty() {
-            return vec![Effect::Gap.on(node, "history has no counters from before the rollout", "")];
+            // A service usually has some processes that have only just started.
+            let is_program = self.tables[node.id.as_str()].iter().any(RequestTable::is_of_program);
+            let effect = if is_program { Effect::Caveat } else { Effect::Gap };
+            return vec![effect.on(node, "history has no counters from before the rollout", "")];
         }
         let mut observations = self.judge_recent(node);
         observations.extend(self.losses(node).into_iter().map(|loss| self.describe(node, &self.whole.0, loss)));
@@ -201,7 +223,7 @@ impl Batch {
     }
 
     fn shown<'a>(&'a self, node: &'a NodeKey, after: &'a Range<u64>) -> Shown<'a> {
-        let has_statements = self.before.loads(node).iter().any(|load| load.has_statements);
-        Shown { node, controls: &self.controls.nodes, before: &self.before.samples, after, has_statements }
+        let tables = &self.tables[node.id.as_str()];
+        Shown { node, controls: &self.controls.nodes, before: &self.before.samples, after, tables }
     }
 }

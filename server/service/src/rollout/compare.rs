@@ -44,16 +44,16 @@ pub(super) struct Load {
     pub(super) requests: f64,
     pub(super) db_time_s: f64,
     pub(super) has_statements: bool,
-    /// The load of each statement, keyed by digest.
+    /// The load of each kind of request, such as a statement's digest or a program's route.
     pub(super) statements: BTreeMap<String, Statement>,
-    /// Failure counts, keyed by table and counter.
-    pub(super) failures: BTreeMap<(&'static str, &'static str), f64>,
+    /// Failure counts, by table and by the counter's name if the table has several.
+    failures: BTreeMap<String, BTreeMap<String, f64>>,
 }
 
 /// A cost per request. Higher is worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Measure<'a> {
-    Failures(&'static str, &'static str),
+    Failures(&'a str, &'a str),
     Work(&'a str),
     Latency(&'a str),
     /// The mean latency of all statements. It depends on the statement mix, so it is reported but never counts as a
@@ -100,6 +100,15 @@ impl Measure<'_> {
 }
 
 impl Load {
+    pub(super) fn add_failures(&mut self, table: &str, counter: &str, count: f64) {
+        *self.failures.entry(table.to_owned()).or_default().entry(counter.to_owned()).or_default() += count;
+    }
+
+    /// A measure for each kind of failures.
+    pub(super) fn failure_measures(&self) -> impl Iterator<Item = Measure<'_>> {
+        self.failures.iter().flat_map(|(table, own)| own.keys().map(move |name| Measure::Failures(table, name)))
+    }
+
     pub(super) fn is_active(&self) -> bool {
         self.requests
             >= if self.has_statements { ACTIVE_STATEMENTS_MIN } else { ACTIVE_REQUESTS_PER_S_MIN * self.seconds }
@@ -110,7 +119,9 @@ impl Load {
         let statement = |digest: &str| self.statements.get(digest).filter(|own| own.executions >= executions_min);
         let requests = self.requests.max(1.0);
         let (total, count) = match measure {
-            Measure::Failures(table, name) => (self.failures.get(&(table, name)).copied().unwrap_or(0.0), requests),
+            Measure::Failures(table, name) => {
+                (self.failures.get(table).and_then(|own| own.get(name)).copied().unwrap_or(0.0), requests)
+            }
             Measure::Work(digest) => statement(digest).map(|own| (own.work, own.executions))?,
             Measure::Latency(digest) => statement(digest).map(|own| (own.time_s, own.executions))?,
             Measure::MeanLatency if self.statements.is_empty() => return None,
@@ -216,7 +227,7 @@ impl<'a> Series<'a> {
     /// whether a kind has regressed.
     pub(super) fn regressions(&self, controls: &[Series<'_>]) -> Vec<Comparison<'a>> {
         let digests = || self.after.statements.keys().filter(|digest| !digest.is_empty());
-        let failures = self.after.failures.keys().map(|(table, name)| vec![Measure::Failures(table, name)]);
+        let failures = self.after.failure_measures().map(|measure| vec![measure]);
         let kinds = failures.chain([
             digests().map(|digest| Measure::Work(digest)).collect(),
             digests().map(|digest| Measure::Latency(digest)).collect(),
@@ -242,7 +253,7 @@ mod tests {
         let (requests, executions) = (60.0 * per_s, 0.6 * per_s);
         let statement = Statement { executions, time_s: executions * latency_ms / 1e3, work: executions * rows };
         let statements = (0..100).map(|digest| (digest.to_string(), statement)).collect();
-        let failures = BTreeMap::from([(("t", "c"), failing * requests)]);
+        let failures = BTreeMap::from([("t".into(), BTreeMap::from([("c".into(), failing * requests)]))]);
         Load { seconds: 60.0, requests, db_time_s: 0.0, has_statements: true, statements, failures }
     }
 

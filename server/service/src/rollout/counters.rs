@@ -17,18 +17,16 @@ use unum_proto::schemas::measures::Measure;
 
 use super::HOST;
 use super::compare::{Load, Statement};
+use super::estimate::{Ratio, Slice};
 use super::stage::Stage;
-use super::tables::{ERRORS, SESSIONS, STATEMENTS, STATUS, condition};
+use super::tables::{CounterTable, ERRORS, RequestTable, SESSIONS, STATUS, TABLES, column_or, condition};
 use crate::auth::principal::Requester;
 use crate::query::{Error, Part, QueryService};
 
 const QUERY_TIMEOUT_MS: u32 = 30_000;
 
-/// Statements that health checks and other monitors send to an idle server. They count as the application's, but do not
-/// test a setting.
-const HEALTH_CHECKS: &str = "^(auth|client|config|hello|info|latency|ping|replconf|role|show|slowlog)([^a-z]|$)\
-    |^set (local|transaction) |^select (@@|current_setting|[?]$|[$]1$)\
-    |(from|join) pg_|pg_(catalog|stat_|is_in_recovery)|s[.]queryid";
+/// A period of more samples is divided into about this many slices.
+const SLICES_MAX: u64 = 20;
 
 /// Maps the ID of each sample with new data from a node to the number of seconds that this data covers.
 pub(super) type Readings = BTreeMap<u64, f64>;
@@ -39,6 +37,12 @@ type Row<const N: usize> = (String, String, [f64; N]);
 /// A source of counter increases. `nodes` have the same type.
 #[async_trait]
 pub(super) trait Counters: Sync {
+    /// The tables that count a node's requests by kind.
+    fn request_tables(&self, node: &NodeKey) -> Vec<RequestTable>;
+
+    /// The work in each part of a period, by node ID.
+    async fn slices(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Vec<Slice>>, Error>;
+
     /// The readings of each node's request table, by node ID.
     async fn readings(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Readings>, Error>;
 
@@ -82,29 +86,69 @@ impl<'a> Reader<'a> {
         Ok(Self { queries, slots, state, who, session, rights })
     }
 
-    fn has_rows(&self, node: &NodeKey, table: &str) -> bool {
-        pushed_rows::rows(self.state, node, table, []).next().is_some()
+    fn has_table(&self, node: &NodeKey, table: &str) -> bool {
+        // A database's table is empty if its source does not collect it. A program's is empty while it is idle.
+        match TABLES.contains(&table) {
+            true => pushed_rows::rows(self.state, node, table, []).next().is_some(),
+            false => pushed_rows::table(self.state, table).is_some_and(|own| own.snapshots.contains_key(node)),
+        }
     }
 
-    /// The table that counts a node's requests.
-    pub(super) fn request_table(&self, node: &NodeKey) -> Option<&'static str> {
-        [STATEMENTS, STATUS].into_iter().find(|table| self.has_rows(node, table))
+    /// The table whose readings tell for how long a node's requests were counted.
+    pub(super) fn main_table(&self, node: &NodeKey) -> Option<String> {
+        let by_kind = self.request_tables(node).into_iter().next().map(|table| table.name);
+        by_kind.or_else(|| self.has_table(node, STATUS).then(|| STATUS.to_owned()))
     }
 
-    async fn select<const N: usize>(
+    /// The nodes of each table that counts requests by kind.
+    fn by_table<'n>(&self, nodes: &[&'n NodeKey]) -> BTreeMap<RequestTable, Vec<&'n NodeKey>> {
+        let mut tables = BTreeMap::<RequestTable, Vec<&NodeKey>>::new();
+        for node in nodes {
+            self.request_tables(node).into_iter().for_each(|table| tables.entry(table).or_default().push(node));
+        }
+        tables
+    }
+
+    /// Whether a declared counter of one of these nodes has moved.
+    pub(super) async fn has_traffic(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<bool, Error> {
+        for table in CounterTable::of_traffic(self.state, nodes.iter().copied()) {
+            if let Some(sql) = table.traffic_query(self.state, samples, &condition(nodes))
+                && !self.query::<0>(sql).await?.is_empty()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The `FROM` and `WHERE` clauses for a history function, or `None` if it has no rows. `step` can be empty.
+    fn source(
         &self,
         (function, table): (&str, &str),
         nodes: &[&NodeKey],
         samples: &Range<u64>,
-        (columns, filter): (&str, &str),
-    ) -> Result<Vec<Row<N>>, Error> {
+        step: &str,
+    ) -> Option<String> {
         let is_sampled = self.state.history().tables_at(samples.end).any(|(name, _)| name.as_str() == table);
-        if samples.is_empty() || !is_sampled || !nodes.iter().any(|node| self.has_rows(node, table)) {
-            return Ok(Vec::new());
+        if samples.is_empty() || !is_sampled || !nodes.iter().any(|node| self.has_table(node, table)) {
+            return None;
         }
         let (Range { start, end }, nodes) = (samples, condition(nodes));
-        let sql =
-            format!("SELECT node_id, {columns} FROM {function}('{table}', {start}, {end}) WHERE {nodes} AND {filter}");
+        Some(format!("FROM {function}('{table}', {start}, {end}{step}) WHERE {nodes}"))
+    }
+
+    async fn select<const N: usize>(
+        &self,
+        call: (&str, &str),
+        nodes: &[&NodeKey],
+        samples: &Range<u64>,
+        (columns, filter): (&str, &str),
+    ) -> Result<Vec<Row<N>>, Error> {
+        let Some(source) = self.source(call, nodes, samples, "") else { return Ok(Vec::new()) };
+        self.query(format!("SELECT node_id, {columns} {source} AND {filter}")).await
+    }
+
+    async fn query<const N: usize>(&self, sql: String) -> Result<Vec<Row<N>>, Error> {
         let mut query = Query::new(sql, QUERY_TIMEOUT_MS).map_err(|error| Error::internal(error.to_string()))?;
         (query.user, query.session) =
             (self.who.user().map(ToString::to_string).unwrap_or_default(), self.session.clone());
@@ -122,12 +166,20 @@ impl<'a> Reader<'a> {
 
 #[async_trait]
 impl Counters for Reader<'_> {
+    fn request_tables(&self, node: &NodeKey) -> Vec<RequestTable> {
+        RequestTable::of(self.state, node)
+    }
+
     async fn readings(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Readings>, Error> {
+        let mut by_table = BTreeMap::<String, Vec<&NodeKey>>::new();
+        for (table, node) in nodes.iter().filter_map(|node| Some((self.main_table(node)?, *node))) {
+            by_table.entry(table).or_default().push(node);
+        }
+
         let mut all = BTreeMap::<String, Readings>::new();
-        for table in [STATEMENTS, STATUS] {
-            let own: Vec<_> = nodes.iter().copied().filter(|node| self.request_table(node) == Some(table)).collect();
+        for (table, own) in &by_table {
             let select = ("status, sample_id, interval_s", "status = 'up' AND interval_s > 0");
-            for (node, _, [sample, seconds]) in self.select(("readings", table), &own, samples, select).await? {
+            for (node, _, [sample, seconds]) in self.select(("readings", table), own, samples, select).await? {
                 if sample as u64 > samples.start {
                     all.entry(node).or_default().insert(sample as u64, seconds);
                 }
@@ -142,30 +194,24 @@ impl Counters for Reader<'_> {
         samples: &Range<u64>,
         readings: &BTreeMap<String, Readings>,
     ) -> Result<BTreeMap<String, Load>, Error> {
+        // Requests by kind, from databases and programs alike.
         let mut loads = BTreeMap::<String, Load>::new();
-        // Older agents and other publishers lack some columns.
-        let column = |table: &str, name: &str, default: &str| match pushed_rows::table(self.state, table)
-            .and_then(|table| table.schema.position(name))
-        {
-            Some(_) => format!("COALESCE({name}, {default})"),
-            None => default.to_owned(),
-        };
-        let work = ["sum_rows_examined", "sum_blocks_hit", "sum_blocks_read"].map(|name| column(STATEMENTS, name, "0"));
-        let columns = format!("digest, exec_count, sum_latency, sum_errors, {} AS work", work.join(" + "));
-        let marks = ["is_top_level", "is_monitoring"].map(|name| column(STATEMENTS, name, "NULL")).join(", ");
-        let filter = format!(
-            "IS_APPLICATION({marks}, digest_text) AND NOT REGEXP_LIKE(LOWER(COALESCE(digest_text, '')), '{HEALTH_CHECKS}')"
-        );
-        let statements = self.select(("totals", STATEMENTS), nodes, samples, (&columns, &filter)).await?;
-        for (node, digest, [executions, latency_ns, errors, work]) in statements {
-            let load = loads.entry(node).or_default();
-            let statement: &mut Statement = load.statements.entry(digest).or_default();
-            statement.executions += executions;
-            statement.time_s += latency_ns / 1e9;
-            statement.work += work;
-            *load.failures.entry((STATEMENTS, "sum_errors")).or_default() += errors;
+        for (table, own) in self.by_table(nodes) {
+            let RequestTable { name, kind, requests, failures, seconds, work, filter, .. } = &table;
+            let columns = format!("{kind} AS `#1`, {requests}, {seconds} AS `#2`, {failures} AS `#3`, {work} AS `#4`");
+            let rows = self.select(("totals", name), &own, samples, (&columns, filter)).await?;
+            for (node, kind, [executions, time_s, failed, work]) in rows {
+                let load = loads.entry(node).or_default();
+                let statement: &mut Statement = load.statements.entry(kind).or_default();
+                statement.executions += executions;
+                statement.time_s += time_s;
+                statement.work += work;
+                load.add_failures(name, "", failed);
+            }
         }
-        let metric = column(STATUS, "metric", "SUBSTRING_INDEX(name, '.', -1)");
+
+        // The counters that only databases have.
+        let metric = column_or(self.state, STATUS, "metric", "SUBSTRING_INDEX(name, '.', -1)");
         let columns = format!("{metric} AS counter, number");
         let filter = format!("(IS_MEASURE({metric}, 'requests') OR IS_MEASURE({metric}, 'failures'))");
         for (node, name, [count]) in self.select(("totals", STATUS), nodes, samples, (&columns, &filter)).await? {
@@ -173,9 +219,9 @@ impl Counters for Reader<'_> {
             if Measure::Requests.variables().contains(&name.as_str()) {
                 load.requests += count;
             }
-            let failures = Measure::ALL.iter().filter(|measure| measure.is_failure());
-            if let Some(name) = failures.flat_map(|measure| measure.variables()).copied().find(|known| *known == name) {
-                *load.failures.entry((STATUS, name)).or_default() += count;
+            let mut failures = Measure::ALL.iter().filter(|measure| measure.is_failure());
+            if failures.any(|measure| measure.variables().contains(&name.as_str())) {
+                load.add_failures(STATUS, &name, count);
             }
         }
         let select = ("wait_class, db_time_s", "wait_class NOT IN ('client', 'sleep')");
@@ -184,19 +230,43 @@ impl Counters for Reader<'_> {
         }
         for (node, _, [count]) in self.select(("totals", ERRORS), nodes, samples, ("code, error_count", "TRUE")).await?
         {
-            *loads.entry(node).or_default().failures.entry((ERRORS, "error_count")).or_default() += count;
+            loads.entry(node).or_default().add_failures(ERRORS, "", count);
         }
+
         for node in nodes {
             let load = loads.entry(node.id.to_string()).or_default();
             let own = readings.get(node.id.as_str()).into_iter().flatten();
             load.seconds = own.filter(|(sample, _)| samples.contains(&(*sample - 1))).map(|(_, seconds)| seconds).sum();
-            load.has_statements = self.request_table(node) == Some(STATEMENTS);
+            load.has_statements = !self.request_tables(node).is_empty();
             if load.has_statements {
                 load.requests = load.statements.values().map(|statement| statement.executions).sum();
             }
         }
         loads.retain(|_, load| load.seconds > 0.0);
         Ok(loads)
+    }
+
+    async fn slices(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Vec<Slice>>, Error> {
+        let step = format!(", {}", (samples.end.saturating_sub(samples.start) / SLICES_MAX).max(1));
+        let mut slices = BTreeMap::<(String, String), Slice>::new();
+        for (RequestTable { name, requests, failures, seconds, filter, .. }, own) in self.by_table(nodes) {
+            let Some(source) = self.source(("totals", &name), &own, samples, &step) else { continue };
+            let sums = |name: &str, counter: &str| {
+                let counted = format!("IF({counter} IS NULL, 0, {requests})");
+                format!("SUM(COALESCE({counter}, 0)) AS `#{name}`, SUM({counted}) AS `#requests with {name}`")
+            };
+            let sums = [sums("failures", &failures), sums("seconds", &seconds)].join(", ");
+            let sql = format!("SELECT node_id, sample_id, {sums} {source} AND {filter} GROUP BY node_id, sample_id");
+            for (node, sample, [failures, of_failures, seconds, of_seconds]) in self.query(sql).await? {
+                let slice = slices.entry((node, sample)).or_default();
+                slice.failures += Ratio { total: failures, requests: of_failures };
+                slice.time += Ratio { total: seconds, requests: of_seconds };
+            }
+        }
+
+        let mut all = BTreeMap::<String, Vec<Slice>>::new();
+        slices.into_iter().for_each(|((node, _), slice)| all.entry(node).or_default().push(slice));
+        Ok(all)
     }
 }
 

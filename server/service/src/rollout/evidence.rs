@@ -6,7 +6,7 @@ use unum_proto::model::NodeKey;
 
 use super::compare::{Comparison, Measure};
 use super::observation::{Effect, Observation};
-use super::tables::{SESSIONS, STATEMENTS, STATUS, condition};
+use super::tables::{RequestTable, SESSIONS, STATEMENTS, STATUS, condition};
 
 /// The nodes and the samples that were compared.
 pub(super) struct Shown<'a> {
@@ -14,14 +14,18 @@ pub(super) struct Shown<'a> {
     pub(super) controls: &'a [NodeKey],
     pub(super) before: &'a Range<u64>,
     pub(super) after: &'a Range<u64>,
-    pub(super) has_statements: bool,
+    /// The node's tables that count requests by kind.
+    pub(super) tables: &'a [RequestTable],
 }
 
 impl Shown<'_> {
     /// `remark` is appended to the summary.
     pub(super) fn observation(&self, effect: Effect, comparison: Comparison<'_>, remark: &str) -> Observation {
         let Comparison { measure, own, others, .. } = comparison;
-        let (name, table, columns, filter) = source_of(measure, self.has_statements);
+        let (name, table, columns, filter) = match self.tables.first() {
+            Some(main) if main.is_of_program() => source_in_program(measure, main, self.tables),
+            main => source_in_database(measure, main),
+        };
         let shown = |cost: f64| match measure {
             Measure::Work(_) => cost,
             Measure::TimeBetweenRequests => 1.0 / cost,
@@ -49,8 +53,22 @@ impl Shown<'_> {
 }
 
 /// A measure's name with its unit, and the table, columns and condition that show it.
-fn source_of(measure: Measure<'_>, has_statements: bool) -> (String, &'static str, &'static str, String) {
-    const LATENCY: &str = "digest_text, exec_count, sum_errors, sum_latency / exec_count / 1e6 AS latency_ms";
+type Source<'a> = (String, &'a str, &'a str, String);
+
+/// It names no key, because the rollout's readers may lack the privilege to see one.
+fn source_in_program<'a>(measure: Measure<'a>, main: &'a RequestTable, tables: &'a [RequestTable]) -> Source<'a> {
+    let named = |name: &str| tables.iter().find(|table| table.name == name).unwrap_or(main);
+    let (what, table) = match measure {
+        Measure::Failures(table, _) => ("failures per 1,000 requests", named(table)),
+        Measure::Latency(kind) => ("latency (ms) of a kind of requests", named(kind.split(' ').next().unwrap_or(kind))),
+        Measure::TimeBetweenRequests => ("requests per second", main),
+        Measure::MeanLatency | Measure::Work(_) | Measure::DatabaseTime => ("mean latency (ms)", main),
+    };
+    (format!("{what} in {}", table.name), &table.name, &table.shown, String::new())
+}
+
+fn source_in_database<'a>(measure: Measure<'a>, statements: Option<&'a RequestTable>) -> Source<'a> {
+    let latency = statements.map_or("digest_text", |table| table.shown.as_str());
     const WORK: &str = "digest_text, exec_count, sum_rows_examined, sum_blocks_hit, sum_blocks_read";
     let of_statement = |name: &str, columns, digest: &str| {
         // Sanitize the digest before embedding it in SQL, because a publisher can put any text into it.
@@ -61,13 +79,13 @@ fn source_of(measure: Measure<'_>, has_statements: bool) -> (String, &'static st
     let counter = |name: String, pattern: &str| (name, STATUS, "name, number", format!(" AND name REGEXP '{pattern}'"));
     match measure {
         Measure::Failures(STATUS, name) => counter(format!("{name} per 1,000 requests"), name),
-        Measure::Failures(STATEMENTS, _) => whole("failed statements per 1,000", STATEMENTS, LATENCY),
+        Measure::Failures(STATEMENTS, _) => whole("failed statements per 1,000", STATEMENTS, latency),
         Measure::Failures(table, _) => whole("errors per 1,000 requests", table, "code, message, error_count"),
         Measure::Work(digest) => of_statement("rows or blocks read per execution", WORK, digest),
-        Measure::Latency(digest) => of_statement("latency (ms)", LATENCY, digest),
-        Measure::MeanLatency => whole("mean latency (ms)", STATEMENTS, LATENCY),
+        Measure::Latency(digest) => of_statement("latency (ms)", latency, digest),
+        Measure::MeanLatency => whole("mean latency (ms)", STATEMENTS, latency),
         Measure::DatabaseTime => whole("database time per request (ms)", SESSIONS, "digest, wait_event, db_time_s"),
-        Measure::TimeBetweenRequests if has_statements => whole("statements per second", STATEMENTS, LATENCY),
+        Measure::TimeBetweenRequests if statements.is_some() => whole("statements per second", STATEMENTS, latency),
         Measure::TimeBetweenRequests => counter("requests per second".into(), "Questions|xact_|total_commands"),
     }
 }

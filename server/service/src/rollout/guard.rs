@@ -6,14 +6,15 @@ use tokio::time::Instant;
 use unum_catalog::access::Rights;
 use unum_catalog::settings::rollout::EVIDENCE_MAX;
 use unum_common::clock;
-use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutAction, RolloutEvidence, RolloutState};
+use unum_proto::model::FeatureLevel;
+use unum_proto::stored::{EvidenceVerdict, Judgement, Rollout, RolloutAction, RolloutEvidence, RolloutState};
 use unum_raft::Group;
 
 use super::counters::Reader;
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
-use super::workload::Workload;
-use super::{findings, health, restarts, verdict};
+use super::workload::{Workload, unreadable};
+use super::{findings, health, notes, restarts, verdict};
 
 /// Sampling counts as stopped if there is no sample for two intervals plus this grace period.
 const SAMPLE_GRACE: Duration = Duration::from_secs(10);
@@ -29,11 +30,12 @@ pub(super) struct Decision {
     pub(super) action: RolloutAction,
     pub(super) reason: String,
     pub(super) evidence: Vec<RolloutEvidence>,
+    pub(super) judgement: Option<Judgement>,
 }
 
 impl Decision {
     pub(super) fn suspend(reason: String) -> Self {
-        Self { action: RolloutAction::Suspend, reason, evidence: Vec::new() }
+        Self { action: RolloutAction::Suspend, reason, evidence: Vec::new(), judgement: None }
     }
 
     fn of(mut observations: Vec<Observation>, rollout: &Rollout) -> Option<Self> {
@@ -46,7 +48,9 @@ impl Decision {
             Effect::Doubt | Effect::Gap => (RolloutAction::Suspend, reason),
             Effect::Applying => return None,
             Effect::Untested => (RolloutAction::MarkUntested, reason),
-            Effect::Caveat | Effect::Healthy if !rollout.is_paused => (RolloutAction::Advance, String::new()),
+            Effect::Caveat | Effect::Healthy if !rollout.is_paused && !rollout.is_experiment => {
+                (RolloutAction::Advance, String::new())
+            }
             _ => (RolloutAction::Bake, String::new()),
         };
         observations.retain(|Observation { effect, evidence }| match effect {
@@ -56,7 +60,7 @@ impl Decision {
             _ => true,
         });
         let evidence = observations.into_iter().take(EVIDENCE_MAX).map(|observation| observation.evidence).collect();
-        Some(Self { action, reason, evidence })
+        Some(Self { action, reason, evidence, judgement: None })
     }
 
     pub(super) fn is_new(&self, rollout: &Rollout) -> bool {
@@ -66,7 +70,7 @@ impl Decision {
             RolloutAction::Bake => RolloutState::Baking,
             _ => return true,
         };
-        (state, &self.reason) != (rollout.state(), &rollout.reason)
+        self.judgement.is_some() || (state, &self.reason) != (rollout.state(), &rollout.reason)
     }
 }
 
@@ -102,11 +106,31 @@ impl Guard {
             observations.extend(self.workload.observations.iter().cloned());
             observations.push(self.workload.coverage(stage));
         }
-        let mut decision = Decision::of(observations, rollout)?;
+
+        // Judge once, when the stage could first pass. Looking repeatedly would find an effect sooner or later.
+        let could_pass = observations.iter().all(|observation| observation.effect >= Effect::Caveat);
+        let mut judgement = None;
+        if could_pass && stage.current().judgement.is_none() && stage.state.level() >= FeatureLevel::V6 {
+            match verdict::judge(reader, stage.timeline(), &stage.pools()).await {
+                Ok(judged) => judgement = Some(judged),
+                Err(error) => {
+                    self.workload.add(unreadable(&error));
+                    observations.extend(unreadable(&error));
+                }
+            }
+            // A node may have failed during the queries.
+            let state = group.state_reader().newest();
+            let latest = observe_catalog(&Stage::of(&state, stage.id, rollout), &reader.rights);
+            if latest.iter().any(|observation| observation.effect < Effect::Caveat) {
+                return None;
+            }
+        }
+
+        let mut decision = Decision { judgement, ..Decision::of(observations, rollout)? };
         let notes = match decision.action {
-            RolloutAction::Trip => [self.workload.lost.note(), verdict::left_out(stage)],
+            RolloutAction::Trip => [self.workload.lost.note(), notes::left_out(stage)],
             RolloutAction::Advance if rollout.stage as usize + 1 == rollout.stages.len() => {
-                [None, verdict::left_out(stage)]
+                [None, notes::left_out(stage)]
             }
             _ => [None, None],
         };

@@ -45,7 +45,7 @@ impl<'a> Period<'a> {
             };
             Some((verdict, self.compare(measure)?))
         };
-        self.own.after.failures.keys().map(|(table, name)| Measure::Failures(table, name)).filter_map(judge).collect()
+        self.own.after.failure_measures().filter_map(judge).collect()
     }
 }
 

@@ -8,18 +8,22 @@
 //! - `findings`: evidence from rules.
 //! - `workload`: evidence from the nodes' counters. A `batch` reads them through `counters`, `compare` finds
 //!   regressions, `judge` weighs them, and `evidence` describes them.
-//! - `verdict`: what a rollback cannot undo, and the nodes that were left out.
+//! - `tables`: the tables with those counters, for databases and programs.
+//! - `verdict`: whether the change has helped. `estimate` has its statistics.
+//! - `notes`: what a rollback cannot undo, and the nodes that were left out.
 //! - `rounds`: tells which guards are late.
 
 mod batch;
 mod compare;
 mod controls;
 mod counters;
+mod estimate;
 mod evidence;
 mod findings;
 mod guard;
 mod health;
 mod judge;
+mod notes;
 mod observation;
 mod plan;
 mod restarts;
@@ -50,11 +54,11 @@ use unum_raft::Group;
 use self::counters::Reader;
 pub(super) use self::guard::is_inconclusive;
 use self::guard::{Decision, Guard};
+pub(super) use self::notes::abbreviate_nodes;
 pub(super) use self::plan::stages;
 pub use self::rounds::Rounds;
 use self::stage::Stage;
-pub(super) use self::tables::TABLES;
-pub(super) use self::verdict::abbreviate_nodes;
+pub(super) use self::tables::{CounterTable, TABLES};
 use crate::audit;
 use crate::proposal::try_commit;
 use crate::query::QueryService;
@@ -147,9 +151,10 @@ async fn commit(
     state: &State,
     (id, rollout): (u64, &Rollout),
     author: Option<&Reader<'_>>,
-    Decision { action, reason, evidence }: Decision,
+    Decision { action, reason, evidence, judgement }: Decision,
 ) -> bool {
     let event = match action {
+        RolloutAction::Bake if judgement.is_some() => "judged".to_owned(),
         RolloutAction::Bake => "baking".to_owned(),
         RolloutAction::Advance => "passed".to_owned(),
         RolloutAction::Trip => format!("rolled back: {reason}"),
@@ -159,7 +164,7 @@ async fn commit(
     let requester = state.config.changes.get(&ChangeId::from(id)).filter(|_| rollout.author.is_empty());
     let entry = audit::atomic_entry(group, requester.map_or(&rollout.author, |change| &change.who), HOST, &text);
     let version = rollout.version;
-    let step = RolloutStep { change: id, version, action: action.into(), reason, evidence, roles: None };
+    let step = RolloutStep { change: id, version, action: action.into(), reason, evidence, roles: None, judgement };
     let mut proposal =
         Proposal::stored_change(clock::now_us(), format!("rollout {id}.{version}"), Kind::StepRollout(step));
     if let Some(author) = author {

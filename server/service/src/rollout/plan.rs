@@ -13,6 +13,7 @@ use unum_proto::model::{ChangeId, NodeKey, NodeName, ValueRef};
 use unum_proto::stored::RolloutStage;
 use unum_sql::Application;
 use unum_sql::configure::Canary;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
@@ -36,12 +37,12 @@ impl Role {
 /// A node type and a role.
 pub(super) type Class = (NodeName, Role);
 
-/// The stages for `nodes`, which the drafted change `change` targets.
+/// The stages for `nodes`, which the drafted change `change` targets. `busy` has the programs with traffic.
 pub(crate) fn stages(
     application: &dyn Application,
     state: &State,
     change: ChangeId,
-    nodes: &BTreeSet<&NodeKey>,
+    (nodes, busy): (&BTreeSet<&NodeKey>, &BTreeSet<NodeKey>),
     sizes: &[Canary],
 ) -> Vec<RolloutStage> {
     let mut nodes: Vec<_> = nodes.iter().map(|node| (*node, Role::of(state, node))).collect();
@@ -53,9 +54,16 @@ pub(crate) fn stages(
         })
         .map(|(setting, _)| &setting.node)
         .collect();
+
+    // Busy programs are drawn at random, so that the verdict has no bias. A preview must give the same draw.
+    let values = BTreeSet::from_iter(targets().map(|(setting, target)| (&setting.key, target.value.plain())));
+    let seed = xxh3_64(format!("{values:?}").as_bytes());
     nodes.sort_by_cached_key(|(node, _)| {
-        (!changing.contains(*node), state.nodes.get(*node).is_none_or(|node| node.status != NodeStatus::Up))
+        let is_up = state.nodes.get(*node).is_some_and(|node| node.status == NodeStatus::Up);
+        let lot = busy.contains(*node).then(|| xxh3_64_with_seed(node.to_string().as_bytes(), seed));
+        (!changing.contains(*node), !is_up, lot.is_none(), lot)
     });
+
     let directions: BTreeSet<_> = targets()
         .filter(|(setting, _)| application.is_standby_limit(state, setting))
         .filter_map(|(_, target)| direction(target))

@@ -14,6 +14,7 @@ use unum_proto::stored::{Rollout, RolloutStage};
 use super::batch::Timeline;
 use super::controls::{self, Controls};
 use super::plan::{Class, Role};
+use super::verdict::Pool;
 
 /// The state of a changed node's stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,16 +43,18 @@ pub(super) struct Stage<'a> {
     controls: OnceLock<BTreeMap<Class, Controls>>,
 }
 
+/// The node with the name `type/id`, unless it was removed.
+fn find<'a>(state: &'a State, name: &str) -> Option<&'a NodeKey> {
+    let (node_type, id) = name.split_once('/')?;
+    let node = state.nodes.get(&NodeKey::parse(node_type, id).ok()?)?;
+    (node.status != NodeStatus::Removed).then_some(&node.description.key)
+}
+
 impl<'a> Stage<'a> {
     pub(super) fn of(state: &'a State, id: ChangeId, rollout: &'a Rollout) -> Self {
-        let find = |name: &str| {
-            let (node_type, id) = name.split_once('/')?;
-            let node = state.nodes.get(&NodeKey::parse(node_type, id).ok()?)?;
-            (node.status != NodeStatus::Removed).then_some(&node.description.key)
-        };
         let mut indexes = BTreeMap::new();
         for (stage, index) in rollout.stages.iter().zip(0..) {
-            indexes.extend(stage.nodes.iter().filter_map(|name| Some((find(name)?, index))));
+            indexes.extend(stage.nodes.iter().filter_map(|name| Some((find(state, name)?, index))));
         }
         Self { state, id, rollout, indexes, controls: OnceLock::new() }
     }
@@ -155,6 +158,26 @@ impl<'a> Stage<'a> {
             let order = |node: &NodeKey| self.indexes.get(node).map(|index| index.cmp(&self.rollout.stage));
             controls::choose(up.map(|(node, _)| (node, Role::of(self.state, node), order(node))))
         })
+    }
+
+    /// The changed and the unchanged nodes of each class in the current stage, in the order in which they were drawn.
+    pub(super) fn pools(&self) -> BTreeMap<Class, Pool> {
+        let applied = BTreeSet::from_iter(self.nodes_with(ConfigOutcome::Applied));
+        let mut pools = BTreeMap::<Class, Pool>::new();
+        for (node, _) in self.indexes.iter().filter(|(_, index)| **index == self.rollout.stage) {
+            pools.entry(self.class_of(node)).or_default();
+        }
+        for (stage, index) in self.rollout.stages.iter().zip(0..) {
+            for node in stage.nodes.iter().filter_map(|name| find(self.state, name)) {
+                let Some(pool) = pools.get_mut(&self.class_of(node)) else { continue };
+                if index > self.rollout.stage {
+                    pool.unchanged.push(node.clone());
+                } else if applied.contains(node) {
+                    pool.changed.push(node.clone());
+                }
+            }
+        }
+        pools
     }
 
     pub(super) fn timeline(&self) -> Timeline {

@@ -1,74 +1,76 @@
-//! What a final verdict adds to its reason: harm that a rollback cannot undo, and nodes that the rollout left out.
+//! Judges whether a change has helped, by comparing its nodes with those that wait for a later stage.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use unum_catalog::settings::{Setting, TargetState, config_row};
 use unum_proto::model::NodeKey;
+use unum_proto::stored::{EffectInterval, Judgement, RolloutEstimate, RolloutMeasure};
 
-use super::compare::Comparison;
-use super::stage::Stage;
+use super::batch::Timeline;
+use super::counters::Counters;
+use super::estimate::{self, NodeChange, Ratio, Slice};
+use super::plan::{Class, Role};
+use crate::query::Error;
 
-const NODES_NAMED_MAX: usize = 3;
+/// The maximum number of nodes that are read on each side of a comparison.
+const NODES_MAX: usize = 50;
 
-/// The unusual failures on the changed nodes since the stage began.
-#[derive(Default)]
-pub(super) struct Lost {
-    evicted_keys: f64,
-    failures: f64,
-    nodes: Vec<String>,
+/// The maximum number of classes that are judged in one stage, which bounds the rollout's record.
+const CLASSES_MAX: usize = 20;
+
+/// The nodes of one class.
+#[derive(Debug, Default)]
+pub(super) struct Pool {
+    pub(super) changed: Vec<NodeKey>,
+    pub(super) unchanged: Vec<NodeKey>,
 }
 
-impl Lost {
-    pub(super) fn add<'a>(&mut self, node: &NodeKey, losses: impl Iterator<Item = Comparison<'a>>) {
-        let (mut evicted_keys, mut failures) = (0.0_f64, 0.0_f64);
-        // Several counters can count the same failure, so take the highest.
-        for loss in losses {
-            let highest = if loss.measure.is_eviction() { &mut evicted_keys } else { &mut failures };
-            *highest = f64::max(*highest, loss.total);
-        }
-        if evicted_keys + failures > 0.0 {
-            self.evicted_keys += evicted_keys;
-            self.failures += failures;
-            self.nodes.push(node.to_string());
-        }
-    }
+pub(super) async fn judge(
+    counters: &dyn Counters,
+    timeline: Timeline,
+    pools: &BTreeMap<Class, Pool>,
+) -> Result<Judgement, Error> {
+    let mut estimates = Vec::new();
+    for ((node_type, role), pool) in pools.iter().take(CLASSES_MAX) {
+        let [changed, unchanged] = [&pool.changed, &pool.unchanged].map(|all| &all[..all.len().min(NODES_MAX)]);
+        let nodes = Vec::from_iter(changed.iter().chain(unchanged));
+        let [baseline, bake] = timeline.bakes();
+        let periods = [counters.slices(&nodes, &baseline).await?, counters.slices(&nodes, &bake).await?];
 
-    /// The counts are lower bounds, because the losses continue until the rollback takes effect.
-    pub(super) fn note(&self) -> Option<String> {
-        let counts = [(self.evicted_keys, "evicted keys"), (self.failures, "failed requests or connections")];
-        let counts = counts.into_iter().filter(|(count, _)| *count > 0.0);
-        let counts: Vec<_> = counts.map(|(count, what)| format!("at least {count:.0} {what}")).collect();
-        let (counts, nodes) = (counts.join(" and "), abbreviate_nodes(&self.nodes));
-        (!self.nodes.is_empty()).then(|| format!("the rollback cannot undo {counts} on {nodes}"))
+        for measure in [RolloutMeasure::Failures, RolloutMeasure::Time] {
+            let change_of = |node: &NodeKey| {
+                let [before, after] = periods.each_ref().map(|all| all.get(node.id.as_str()).map(Vec::as_slice));
+                NodeChange::new(measure, &ratios(measure, before?), &ratios(measure, after?))
+            };
+            let [changed, unchanged] = [changed, unchanged].map(|all| Vec::from_iter(all.iter().filter_map(change_of)));
+            if !changed.is_empty() {
+                let (node_type, is_standby) = (node_type.to_string(), *role == Role::Standby);
+                estimates.push(RolloutEstimate { node_type, is_standby, ..compare(measure, &changed, &unchanged) });
+            }
+        }
     }
+    Ok(Judgement { estimates })
 }
 
-/// Names the nodes that have a changed setting and type, but published their settings only after the rollout began.
-pub(super) fn left_out(stage: &Stage<'_>) -> Option<String> {
-    let state = stage.state;
-    let targets = state.config.targets.get(&stage.id)?;
-    let settings: BTreeSet<_> = targets.keys().map(|setting| (&setting.node.node_type, &setting.key)).collect();
-    let is_left_out = |node: &NodeKey, key: &str| {
-        let target = targets.get(&Setting::new(node, key));
-        // A node that was removed and has returned has a cancelled target.
-        target.is_none_or(|target| matches!(target.state, TargetState::Cancelled(_)))
-            && config_row(state, node, key).is_some()
+fn ratios(measure: RolloutMeasure, slices: &[Slice]) -> Vec<Ratio> {
+    let ratio = |slice: &Slice| match measure {
+        RolloutMeasure::Failures => slice.failures,
+        RolloutMeasure::Time => slice.time,
     };
-    let mut nodes = Vec::new();
-    for (node, since) in &state.config.since {
-        if since.revision > u64::from(stage.id)
-            && settings.iter().any(|(node_type, key)| **node_type == node.node_type && is_left_out(node, key))
-        {
-            nodes.push(node.to_string());
-        }
-    }
-    let names = abbreviate_nodes(&nodes);
-    (!nodes.is_empty()).then(|| format!("the rollout left out {names}, which joined after it began; see config_drift"))
+    slices.iter().map(ratio).collect()
 }
 
-pub(crate) fn abbreviate_nodes(nodes: &[String]) -> String {
-    match nodes.split_at(nodes.len().min(NODES_NAMED_MAX)) {
-        (all, []) => all.join(", "),
-        (named, rest) => format!("{} and {} more", named.join(", "), rest.len()),
+fn compare(measure: RolloutMeasure, changed: &[NodeChange], unchanged: &[NodeChange]) -> RolloutEstimate {
+    let interval = estimate::effect(measure, changed, unchanged).map(|figures| {
+        let [effect, low, high] = figures.map(f64::to_bits);
+        EffectInterval { effect, low, high }
+    });
+    RolloutEstimate {
+        measure: measure.into(),
+        changed_nodes: changed.len() as u32,
+        comparison_nodes: unchanged.len() as u32,
+        before: changed.iter().map(|node| node.before).sum::<Ratio>().value().to_bits(),
+        after: changed.iter().map(|node| node.after).sum::<Ratio>().value().to_bits(),
+        interval,
+        ..RolloutEstimate::default()
     }
 }

@@ -8,13 +8,20 @@ use unum_proto::model::NodeKey;
 use super::batch::{Batch, Timeline};
 use super::controls::Controls;
 use super::counters::{Counters, Reader};
+use super::notes::Lost;
 use super::observation::{Effect, Observation};
 use super::plan::Class;
 use super::stage::{Stage, Standing, Subject};
-use super::verdict::Lost;
+use super::tables::CounterTable;
+use crate::query::Error;
 
 /// Maximum changed nodes per query, which bounds the size of its result.
 const NODES_PER_QUERY: usize = 20;
+
+/// The constant message comes first, so that it is committed once instead of at every sample.
+pub(super) fn unreadable(error: &Error) -> [Observation; 2] {
+    [Effect::Gap.on("", "the history cannot be read", ""), Effect::Gap.on("", error.to_string(), "")]
+}
 
 /// The workload as of one sample.
 #[derive(Default)]
@@ -32,15 +39,33 @@ impl Workload {
     pub(super) async fn observe(stage: &Stage<'_>, reader: &Reader<'_>) -> Self {
         let (subjects, timeline) = (stage.subjects(), stage.timeline());
         let (measured, unmeasured): (Vec<Subject>, Vec<Subject>) =
-            subjects.iter().cloned().partition(|subject| reader.request_table(&subject.node).is_some());
+            subjects.iter().cloned().partition(|subject| reader.main_table(&subject.node).is_some());
         let mut workload = Self::default();
         if timeline.latest > timeline.start && !measured.is_empty() {
             workload = Self::assess(reader, timeline, &measured, stage.controls()).await;
         }
         let caveat = |subject: &Subject| Effect::Caveat.on(&subject.node, "the node has no workload counters", "");
         workload.add(unmeasured.iter().take(EVIDENCE_MAX).map(caveat));
-        workload.untested = workload.why_untested(stage, &subjects, &measured);
+        let idle = workload.idle_classes(stage, reader, &unmeasured).await;
+        workload.untested = workload.why_untested(stage, &subjects, &measured, &idle);
         workload
+    }
+
+    /// The classes whose nodes in the current stage declare counters without roles, none of which has moved.
+    async fn idle_classes(&mut self, stage: &Stage<'_>, reader: &Reader<'_>, subjects: &[Subject]) -> BTreeSet<Class> {
+        let Timeline { oldest, settled, latest, .. } = stage.timeline();
+        let counts = |subject: &&Subject| !CounterTable::of(stage.state, &subject.node).is_empty();
+        let current = Vec::from_iter(subjects.iter().filter(|own| own.standing == Standing::Current).filter(counts));
+        let mut idle = BTreeSet::new();
+        for class in current.chunk_by(|a, b| a.class == b.class) {
+            let nodes = Vec::from_iter(class.iter().take(NODES_PER_QUERY).map(|subject| &subject.node));
+            match reader.has_traffic(&nodes, &(settled.max(oldest)..latest)).await {
+                Ok(true) => {}
+                Ok(false) => idle.extend([class[0].class.clone()]),
+                Err(error) => self.add(unreadable(&error)),
+            }
+        }
+        idle
     }
 
     /// `subjects` must be sorted by class.
@@ -62,11 +87,7 @@ impl Workload {
                         workload.judge(&batch, subject);
                     }
                 }
-                // The constant message comes first, so that it is committed once instead of at every sample.
-                Err(error) => workload.add([
-                    Effect::Gap.on("", "the history cannot be read", ""),
-                    Effect::Gap.on("", error.to_string(), ""),
-                ]),
+                Err(error) => workload.add(unreadable(&error)),
             }
         }
         workload
@@ -82,14 +103,20 @@ impl Workload {
         self.add(observations);
     }
 
-    fn add(&mut self, observations: impl IntoIterator<Item = Observation>) {
+    pub(super) fn add(&mut self, observations: impl IntoIterator<Item = Observation>) {
         self.observations.extend(observations);
         self.observations.sort_by_key(|observation| observation.effect);
         self.observations.truncate(EVIDENCE_MAX);
     }
 
     /// Each class must be tested once. After that, its idle nodes no longer hold up the rollout.
-    fn why_untested(&self, stage: &Stage<'_>, subjects: &[Subject], measured: &[Subject]) -> Option<&'static str> {
+    fn why_untested(
+        &self,
+        stage: &Stage<'_>,
+        subjects: &[Subject],
+        measured: &[Subject],
+        idle: &BTreeSet<Class>,
+    ) -> Option<&'static str> {
         let classes = |subjects: &[Subject], standing: Standing| -> BTreeSet<Class> {
             let chosen = subjects.iter().filter(|subject| subject.standing == standing);
             chosen.map(|subject| subject.class.clone()).collect()
@@ -102,7 +129,7 @@ impl Workload {
             let is_canary = (subjects.is_empty() && is_for_service)
                 || stage.next_nodes().any(|node| !tested.contains(&stage.class_of(node)));
             is_canary.then_some("the nodes of this stage were removed")
-        } else if !classes(measured, Standing::Current).is_subset(&tested) {
+        } else if !(&classes(measured, Standing::Current) | idle).is_subset(&tested) {
             Some("the changed nodes are idle, or were idle before the rollout")
         } else {
             let is_unwatched = !current.is_subset(&tested) && stage.rollout.guards.is_empty();

@@ -2,11 +2,16 @@
 
 use unum_catalog::tables::table_options::TableKeys;
 use unum_history::key_of;
+use unum_proto::model::Value;
 use unum_proto::schemas::counters::{self, Layout, Origin};
 use unum_proto::schemas::current;
 
 use super::visible_columns::Columns;
 use crate::Error;
+
+/// The label that marks a histogram's buckets, as in Prometheus.
+const BOUND: &str = "le";
+const BOUND_IN_JSON: &str = r#""le":"#;
 
 /// The set of label columns by which a node's increases are grouped into series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +54,10 @@ pub(super) struct Counters {
     pub(super) statements: Option<Statements>,
     /// If programs declare the counters, the column with each row's process.
     pub(super) marks: Option<usize>,
+    /// The labels that are the version and the labels of each row's process, if it has any.
+    pub(super) descriptions: Vec<usize>,
+    /// The label with the upper bound of a histogram's bucket, if the table can have one.
+    pub(super) bound: Option<usize>,
 }
 
 /// The columns of `status` and `metrics` that classify a row.
@@ -155,6 +164,8 @@ impl Counters {
             is_from_server: declared.origin == Origin::Server,
             statements,
             marks: None,
+            descriptions: Vec::new(),
+            bound: visible("labels").filter(|_| declared.layout == Layout::Prometheus),
         })
     }
 
@@ -172,7 +183,13 @@ impl Counters {
                 )));
             }
         }
-        Ok(Self { labels: key.clone(), main: counters.first().copied(), key, counters, ..Self::default() })
+        let bound = columns.position(BOUND).filter(|column| key.contains(column));
+        Ok(Self { labels: key.clone(), main: counters.first().copied(), key, counters, bound, ..Self::default() })
+    }
+
+    /// Whether a series with this value of the label `bound` is a bucket of a histogram.
+    pub(super) fn is_bucket(&self, bound: &Value) -> bool {
+        self.variables.is_none() || matches!(bound, Value::Text(labels) if labels.contains(BOUND_IN_JSON))
     }
 
     /// Whether these are some of the `declared` counters, with the same key. A column that the table lacks is ignored.

@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use unum_catalog::access::Denied;
 use unum_catalog::history::{History, Sample};
-use unum_catalog::tables::producers::MARK_COLUMN;
 use unum_catalog::tables::table_options::{TableOptions, keys_of};
 use unum_dialect::syntax::names::cluster_table;
 use unum_dialect::value::Value;
 use unum_dialect::{suggest, warnings};
 use unum_history::key_of;
-use unum_proto::model::{DataType, Diagnostic, DiagnosticCode, TableName};
+use unum_proto::model::{Diagnostic, DiagnosticCode, TableName};
 use unum_proto::schemas::collectors::RUNS;
 use unum_proto::schemas::current::{MEMORY_CONSUMERS, TABLE_DEFINITIONS};
 
@@ -24,7 +23,7 @@ use super::signatures::{SIGNATURES, usage};
 use super::table::{self, Function, HistoryTable};
 use super::types::{ALL_IDS, Ids, Stored};
 use super::visible_columns::Columns;
-use super::{lookup, samples, time};
+use super::{lookup, present, processes, samples, time};
 use crate::tables::read_context::ReadContext;
 use crate::{Error, Named};
 
@@ -88,22 +87,44 @@ pub(crate) fn unknown_table(view: &ReadContext, name: &str) -> Error {
     suggest::unknown(Named::Table, &format!("history.{name}"), near, list)
 }
 
-/// The result of a call with these argument values.
-pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) -> Result<HistoryTable, Error> {
-    if !SIGNATURES.iter().any(|(name, counts, ..)| *name == function && counts.contains(&arguments.len())) {
-        return Err(usage(function));
+/// The result of a call with these argument values, in a statement that started at `now_us`.
+pub(crate) fn call(
+    view: &ReadContext,
+    name: &str,
+    arguments: &[Value<'_>],
+    now_us: i64,
+) -> Result<HistoryTable, Error> {
+    if !SIGNATURES.iter().any(|(known, counts, ..)| *known == name && counts.contains(&arguments.len())) {
+        return Err(usage(name));
     }
+    let (function, is_by_version) = name.strip_suffix("_by_version").map_or((name, false), |plain| (plain, true));
+    let is_summed = matches!(function, "totals" | "rates" | "node_totals");
     let text = |position: usize| match &arguments[position] {
         Value::Text(text) => Ok(text.to_lowercase()),
         Value::Bytes(bytes) => Ok(String::from_utf8_lossy(bytes).to_lowercase()),
-        _ => Err(usage(function)),
+        _ => Err(usage(name)),
     };
-    let (table, denied) = resolve(view, &text(0)?)?;
-    let (from, to) = (time::point(view, &arguments[1])?, time::point(view, &arguments[2])?);
-    let reads_summaries =
-        matches!(function, "totals" | "rates" | "node_totals") && arguments.len() <= 4 && has_counters(table.as_str());
+
+    // Select the samples.
+    let (typed, to) = (text(0)?, time::point(view, &arguments[2]));
+    let present = match to {
+        Ok(to) if is_summed || function == "deltas" => {
+            present::view(view, cluster_table(&typed).unwrap_or(&typed), to, now_us)
+        }
+        _ => None,
+    };
+    let view = present.as_deref().unwrap_or(view);
+    let (table, denied) = resolve(view, &typed)?;
+    let (from, to) = (time::point(view, &arguments[1])?, to?);
+    let to = match (from, view.state.history().latest()) {
+        (Point::Time(from_us), _) if matches!(to, Point::Time(to_us) if from_us > to_us) => to,
+        (_, Some(latest)) if present.is_some() => Point::Time(latest.at_us),
+        _ => to,
+    };
+    let reads_summaries = is_summed && arguments.len() <= 4 && has_counters(table.as_str());
     let samples = select_samples(view, function, &table, (from, to), reads_summaries)?;
     let ids = samples.first().zip(samples.last()).map_or(ALL_IDS, |(first, last)| first.id..=last.id);
+
     // A built-in table keeps its own key.
     let options = view.state.table_options(&table).filter(|_| key_of(table.as_str()).is_none());
     let mut columns = Columns::of(view, table, denied, &ids);
@@ -114,18 +135,23 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
             let counters = columns.counters(options, lists(3).transpose()?)?;
             deltas(&columns, counters)
         }
-        "totals" | "rates" | "node_totals" if lookup::is_nodes(&columns.table) => {
-            return Err(Error::Invalid(format!("{function}() reads only pushed tables; use deltas() for nodes")));
+        _ if is_summed && lookup::is_nodes(&columns.table) => {
+            return Err(Error::Invalid(format!("{name}() reads only pushed tables; use deltas() for nodes")));
         }
-        "totals" | "rates" | "node_totals" => {
+        _ if is_summed => {
             let is_dense = function != "totals";
             let step =
                 arguments.get(3).map_or(Ok(if is_dense { Step::Samples(1) } else { Step::Whole }), Step::parse)?;
             let grain = if function == "node_totals" { Grain::Node } else { Grain::Key };
-            summing =
-                Some(Arc::new(Summing { grain, buckets: Buckets::new(&samples, step, grain, is_dense)?, is_dense }));
-            let counter = if function == "rates" { Origin::Rate } else { Origin::Increase };
-            totals(columns.counters(options, lists(4).transpose()?)?, grain, counter)
+            let buckets = Buckets::new(&samples, step, grain, is_dense)?;
+            let spreads = function == "rates" && !has_counters(columns.table.as_str());
+            summing = Some(Arc::new(Summing { grain, buckets, is_dense, spreads }));
+
+            let mut counters = columns.counters(options, lists(4).transpose()?)?;
+            if is_by_version {
+                processes::label_with_descriptions(view, name, &mut counters)?;
+            }
+            totals(counters, grain, if function == "rates" { Origin::Rate } else { Origin::Increase })
         }
         "diff" if arguments.len() == 4 => diff(&columns, Some(columns.list(&text(3)?)?)),
         "diff" => diff(&columns, default_key(&columns, options)),
@@ -140,10 +166,10 @@ pub(crate) fn call(view: &ReadContext, function: &str, arguments: &[Value<'_>]) 
         }
     };
     if matches!(&function, Function::Deltas(counters) if counters.marks.is_some()) {
-        columns.visible.push(Stored::new(MARK_COLUMN, DataType::UInt64, ""));
+        columns.visible.extend(processes::added_columns());
     }
     let table = HistoryTable::new(columns.table, columns.visible, function, origins);
-    Ok(HistoryTable { samples: Some(samples), summing, ..table })
+    Ok(HistoryTable { samples: Some(samples), summing, present, ..table })
 }
 
 /// The table's own key. Without access to the whole key, rows can still be compared on the visible columns.

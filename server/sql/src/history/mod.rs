@@ -18,6 +18,7 @@ pub(crate) mod increases;
 mod lookup;
 mod origin;
 mod output;
+mod present;
 mod processes;
 mod pruning;
 pub(crate) mod request;

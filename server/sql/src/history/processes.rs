@@ -3,15 +3,69 @@
 //! `deltas` compares the rows of each process separately. This module then adds up the processes of one node, and marks
 //! an interval in which one of them may have counted more than it pushed.
 
+use arrow::array::{Array, ArrayRef, UInt32Array};
+use arrow::compute::take;
 use datafusion::common::HashMap;
-use unum_catalog::tables::producers::Mark;
-use unum_proto::model::ValueRef;
+use unum_catalog::access::TableVisibility;
+use unum_catalog::tables::producers::{LABELS_COLUMN, MARK_COLUMN, Mark, VERSION_COLUMN};
+use unum_proto::model::{DataType, FeatureLevel, ValueRef};
 
-use super::column::{float, from_integer, integer};
+use super::column::{Values, float, from_integer, integer};
 use super::counters::Counters;
 use super::deltas::is_positive;
 use super::output::{Event, Events};
-use super::timeline::{RowId, Timeline};
+use super::timeline::{RowId, Timeline, arrow_failed};
+use super::types::Stored;
+use crate::Error;
+use crate::tables::read_context::ReadContext;
+use crate::tables::unum::nodes;
+
+/// The columns that samples add to a declared table. They are read from the position `Counters::marks` on.
+pub(super) fn added_columns() -> [Stored; 3] {
+    [
+        Stored::new(MARK_COLUMN, DataType::UInt64, ""),
+        Stored::new(VERSION_COLUMN, DataType::Text, "Version of the process that counted").shown_as("version"),
+        Stored::new(LABELS_COLUMN, DataType::Text, "Labels of that process, as JSON").shown_as("labels"),
+    ]
+}
+
+/// Keeps the counts of processes apart if their versions or labels differ.
+pub(super) fn label_with_descriptions(view: &ReadContext, function: &str, rules: &mut Counters) -> Result<(), Error> {
+    let required = view.state.level().require(FeatureLevel::V6, &format!("{function}()"));
+    required.map_err(|invalid| Error::Invalid(invalid.to_string()))?;
+    let nodes = nodes::TABLE.name;
+    if view.rights().seen(nodes) != TableVisibility::All {
+        return Err(Error::denied(view.rights().unseen(nodes, nodes)));
+    }
+    let Some(marks) = rules.marks else {
+        let why = format!("{function}() reads only counters that a program declares; use totals() or rates()");
+        return Err(Error::Invalid(why));
+    };
+
+    rules.descriptions = vec![marks + 1, marks + 2];
+    rules.labels = [rules.descriptions.as_slice(), &rules.labels].concat();
+    Ok(())
+}
+
+/// Copies each process's description, which a sample has in only one row, to its other rows.
+pub(super) fn fill_descriptions(rules: &Counters, columns: &mut [Option<ArrayRef>]) -> Result<(), Error> {
+    let column = |position: Option<usize>| columns[position?].as_ref();
+    let (Some(marks), Some(versions)) = (column(rules.marks), column(rules.descriptions.first().copied())) else {
+        return Ok(());
+    };
+
+    let marks = Values::of(marks);
+    let process = |row: usize| Some(Mark::decode(marks.get(row))?.since_revision);
+    let described = (0..versions.len()).filter(|row| versions.is_valid(*row));
+    let described: HashMap<u64, u32> = described.filter_map(|row| Some((process(row)?, row as u32))).collect();
+    let sources = UInt32Array::from_iter((0..versions.len()).map(|row| described.get(&process(row)?).copied()));
+    for position in &rules.descriptions {
+        if let Some(column) = &mut columns[*position] {
+            *column = take(column, &sources, None).map_err(arrow_failed)?;
+        }
+    }
+    Ok(())
+}
 
 /// One node's interval that ends at `step`.
 pub(super) struct Processes<'a> {
@@ -66,7 +120,7 @@ impl Processes<'_> {
                 continue;
             }
             event.is_lower_bound |= is_incomplete;
-            let key = self.timeline.encode(self.rules.key.iter().copied(), row);
+            let key = self.timeline.encode(self.rules.key.iter().chain(&self.rules.descriptions).copied(), row);
             let position = *positions.entry(key).or_insert(events.rows.len());
             if position == events.rows.len() {
                 events.rows.push(event);

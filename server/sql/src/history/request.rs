@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion::execution::memory_pool::MemoryReservation;
 use datafusion::physical_expr::PhysicalExpr;
+use unum_catalog::State;
 use unum_catalog::history::Sample;
 use unum_catalog::tables::columnar::Rows;
 use unum_dialect::warnings;
@@ -49,6 +50,17 @@ impl Request {
         self.columns.iter().map(|position| self.table.columns[*position].0).collect()
     }
 
+    /// The state of the view's latest sample, if that has no file.
+    pub(super) fn unwritten(&self) -> Option<Arc<State>> {
+        self.table.present.as_ref().map(|view| Arc::clone(&view.state))
+    }
+
+    /// Those of `samples` that have files.
+    pub(super) fn written<'a>(&self, samples: &'a [Sample]) -> &'a [Sample] {
+        let unwritten_id = self.unwritten().map_or(u64::MAX, |state| state.history().latest_id());
+        &samples[..samples.partition_point(|sample| sample.id < unwritten_id)]
+    }
+
     /// The samples that have rows of the table.
     pub(super) fn stored(&self, samples: &[Sample]) -> Vec<SampleRef> {
         let retained = samples.iter().filter(|sample| !sample.is_summarized);
@@ -63,11 +75,16 @@ impl Request {
         samples: &[Sample],
         summaries: Vec<Arc<DerivedFile>>,
     ) -> Result<Vec<NodeKey>, Error> {
-        let (store, name, stored) = (store.clone(), self.table.name.clone(), self.stored(samples));
+        let (store, name, stored) = (store.clone(), self.table.name.clone(), self.stored(self.written(samples)));
+        let unwritten = self.unwritten();
         let list = move || {
             let mut nodes = BTreeSet::from_iter(store.nodes(&name, &stored).map_err(history_error)?);
             for file in summaries {
                 nodes.extend(DerivedReader::open(&store, &file).map_err(history_error)?.nodes().iter().cloned());
+            }
+            if let Some(state) = unwritten {
+                nodes.extend(state.tables.get(&name).iter().flat_map(|table| table.snapshots.keys()).cloned());
+                nodes.extend(state.nodes_with_ended_rows(state.history().latest_id(), &name).cloned());
             }
             Ok::<_, Error>(Vec::from_iter(nodes))
         };

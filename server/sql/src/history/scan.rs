@@ -30,7 +30,10 @@ pub(crate) fn run(request: Request) -> impl Stream<Item = Result<RecordBatch, Er
     stream::once(start(request)).map_ok(batches).try_flatten()
 }
 
-async fn start(request: Request) -> Result<Scanner, Error> {
+async fn start(mut request: Request) -> Result<Scanner, Error> {
+    if let Some(present) = &request.table.present {
+        request.view = Arc::clone(present);
+    }
     let Request { view, table, .. } = &request;
     let pruning = Pruning::new(Arc::clone(&request.schema), request.origins(), request.predicate.as_ref());
     let samples = match &table.samples {
@@ -46,7 +49,7 @@ async fn start(request: Request) -> Result<Scanner, Error> {
         }
     };
     request.warn_of_conversions(&samples);
-    let store = files::store(view, &samples).await?;
+    let store = files::store(view, request.written(&samples)).await?;
     let Some(plan) = increases::scan::Plan::new(&request, &store, &samples).await? else {
         return Ok(Scanner::Versions(Box::new(versions::Scanner::start(request, store, pruning, samples).await?)));
     };

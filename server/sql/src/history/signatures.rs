@@ -4,9 +4,11 @@ use crate::Error;
 
 /// Each function's name, the argument counts that it accepts, its usage and its purpose.
 #[rustfmt::skip]
-pub(super) const SIGNATURES: [(&str, &[usize], &str, &str); 9] = [
+pub(super) const SIGNATURES: [(&str, &[usize], &str, &str); 11] = [
     ("totals", &[3, 4, 6], "totals('table', from, to [, step [, 'key columns', 'counter columns']])", "sums the increases of counters"),
     ("rates", &[3, 4, 6], "rates('table', from, to [, step [, 'key columns', 'counter columns']])", "returns the increases of counters per second"),
+    ("totals_by_version", &[3, 4], "totals_by_version('table', from, to [, step])", "sums the increases of a program's counters by its version and labels"),
+    ("rates_by_version", &[3, 4], "rates_by_version('table', from, to [, step])", "returns the increases of a program's counters per second, by its version and labels"),
     ("node_totals", &[3, 4], "node_totals('table', from, to [, step])", "sums the increases of counters per node"),
     ("deltas", &[3, 5], "deltas('table', from, to [, 'key columns', 'counter columns'])", "returns the increases of counters between samples"),
     ("diff", &[3, 4], "diff('table', from, to [, 'key columns'])", "compares two times (to compare nodes, read config_drift, or join a cluster_ table with itself)"),

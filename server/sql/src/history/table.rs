@@ -12,6 +12,7 @@ use super::counters::Counters;
 use super::increases::totals::Summing;
 use super::origin::Origin;
 use super::types::Stored;
+use crate::tables::read_context::ReadContext;
 
 /// How result rows are derived from samples.
 #[derive(Debug)]
@@ -44,6 +45,8 @@ pub(crate) struct HistoryTable {
     pub(super) samples: Option<Vec<Sample>>,
     /// The only node to read.
     pub(super) node: Option<NodeKey>,
+    /// The view to read instead of the statement's. Its latest sample is the current state, and has no file.
+    pub(super) present: Option<Arc<ReadContext>>,
 }
 
 /// Returns the origins of the `stored` columns in order, followed by each `provenance` column whose name no stored
@@ -59,8 +62,11 @@ pub(super) fn with_provenance(stored: &[Stored], provenance: &[Origin]) -> Vec<O
 impl HistoryTable {
     /// A table with these columns. A stored column whose name is taken gets trailing underscores.
     pub(super) fn new(name: TableName, stored: Vec<Stored>, function: Function, origins: Vec<Origin>) -> Self {
-        let mut taken: Vec<String> =
-            origins.iter().filter_map(|origin| origin.definition()).map(|(name, ..)| name.to_owned()).collect();
+        let fixed_name = |origin: &Origin| match origin {
+            Origin::Stored(position) => stored[*position].shown_as,
+            _ => origin.definition().map(|(name, ..)| name),
+        };
+        let mut taken: Vec<String> = origins.iter().filter_map(fixed_name).map(str::to_owned).collect();
         let (mut fields, mut columns) = (Vec::<Field>::new(), Vec::new());
         for origin in origins {
             let (prefix, column) = match (origin, &function) {
@@ -77,8 +83,8 @@ impl HistoryTable {
                     continue;
                 }
             };
-            let mut name = format!("{prefix}{}", column.name);
-            if taken.contains(&name) {
+            let mut name = format!("{prefix}{}", column.shown_as.unwrap_or(&column.name));
+            if column.shown_as.is_none() && taken.contains(&name) {
                 while taken.contains(&name) || stored.iter().any(|other| other.name == name) {
                     name.push('_');
                 }
@@ -90,7 +96,8 @@ impl HistoryTable {
             taken.push(name);
         }
         let schema = Arc::new(Schema::new(fields));
-        Self { name, stored, function, summing: None, columns, schema, visible: None, samples: None, node: None }
+        let (summing, visible, samples, node, present) = Default::default();
+        Self { name, stored, function, summing, columns, schema, visible, samples, node, present }
     }
 
     /// Whether this is one of the columns that `cluster_T` adds, which NATURAL JOIN ignores.

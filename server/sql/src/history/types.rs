@@ -20,6 +20,8 @@ const TEXT: ColumnType = ColumnType::Plain(DataType::Text);
 #[derive(Debug, Clone)]
 pub(super) struct Stored {
     pub(super) name: String,
+    /// The name in results, for a column that the history has added.
+    pub(super) shown_as: Option<&'static str>,
     pub(super) column_type: ColumnType,
     pub(super) comment: String,
     /// The column's type in each version of the table, oldest first. A column has no type while it has held only NULL.
@@ -51,10 +53,14 @@ pub(super) fn columns(history: &History, table: &TableName, ids: &Ids) -> Vec<St
 }
 
 impl Stored {
+    pub(super) fn shown_as(self, name: &'static str) -> Self {
+        Self { shown_as: Some(name), ..self }
+    }
+
     /// A column that has only ever had one type.
     pub(super) fn new(name: &str, data_type: DataType, comment: &str) -> Self {
         let column_type = ColumnType::Plain(data_type);
-        Self { name: name.to_owned(), column_type, comment: comment.to_owned(), versions: Vec::new() }
+        Self { name: name.to_owned(), shown_as: None, column_type, comment: comment.to_owned(), versions: Vec::new() }
     }
 
     fn types(&self, ids: &Ids) -> impl Iterator<Item = ColumnType> {

@@ -112,6 +112,7 @@ impl Scanner {
         let Request { view, table, account, .. } = &self.request;
         let mut request = ScanRequest::new(table.name.clone(), self.stored.clone());
         request.nodes = nodes;
+        request.unwritten = self.request.unwritten();
         request.node_bytes_max = view.limits.memory_bytes;
         request.budget = Some(Arc::clone(account) as _);
         request.with_rows = !matches!(table.function, Function::Readings);

@@ -231,6 +231,7 @@ async fn load(view: &Arc<ReadContext>, session: &SessionState, replaced: Vec<Rep
         _ => error,
     });
     let mut values = values?.into_iter();
+    let now_us = session.execution_props().query_execution_start_time.unwrap_or_default().timestamp_micros();
     let (mut past, mut by_sample) = (Past::default(), BTreeMap::new());
     for one in replaced {
         let arguments: Vec<Value<'_>> = values.by_ref().take(one.arguments.len()).collect();
@@ -245,7 +246,7 @@ async fn load(view: &Arc<ReadContext>, session: &SessionState, replaced: Vec<Rep
             }
             None => {
                 let table = arguments.first().and_then(|table| table.to_text()).unwrap_or_default().to_lowercase();
-                let result = functions::call(view, &one.name, &arguments);
+                let result = functions::call(view, &one.name, &arguments, now_us);
                 let result = Arc::new(result.map_err(|error| call_error(view, &one.name, &table, error))?);
                 past.calls.push(Call { generated: one.generated, table, result });
                 continue;

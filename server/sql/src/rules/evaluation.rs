@@ -57,6 +57,15 @@ pub fn lacks_sample(result: &RuleResult) -> bool {
     result.status() == RuleStatus::NoData && result.message == NO_SAMPLES
 }
 
+/// An error if a rule for one type has a row about another. Its finding could stop another team's rollout.
+fn foreign_node(RuleDefinition { node_type, .. }: &RuleDefinition, rows: &[RuleRow]) -> Option<String> {
+    let is_foreign = |row: &&RuleRow| !node_type.is_empty() && !row.node_type.is_empty() && row.node_type != *node_type;
+    let other = &rows.iter().find(is_foreign)?.node_type;
+    Some(format!(
+        "the rule is for type {node_type}, but has a row of type {other}; add WHERE node_type = '{node_type}'"
+    ))
+}
+
 impl Engine {
     /// Validates a statement with its author's privileges. Returns the change to commit, and warnings.
     pub fn check_rule_change<'a>(
@@ -150,6 +159,9 @@ impl Engine {
                 }
                 Err(error) => return RuleResult { reads, ..failed(rule, &error.to_string()) },
             };
+            if let Some(why) = foreign_node(&definition, &rows.current) {
+                return RuleResult { reads, ..failed(rule, &why) };
+            }
             let declared: BTreeSet<_> = rows.stale.iter().map(identity).collect();
             let is_stale = |row: &RuleRow| declared.contains(&identity(row)) || inputs.is_stale(&view.state, row);
             let stale = findings

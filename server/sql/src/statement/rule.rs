@@ -10,7 +10,7 @@ use unum_proto::stored::rule_change::Kind as Change;
 use unum_proto::stored::{CreateRule, DropRule, EnableRule, RuleDefinition, RuleDefinitions, Severity};
 
 use super::history::{DURATIONS, quantity};
-use super::view;
+use super::{event, view};
 use crate::Application;
 use crate::Error;
 
@@ -32,6 +32,11 @@ pub(super) fn replace(statement: &mut Cursor<'_>) -> Result<Change, Error> {
 /// Parses what follows `CREATE RULE`. The schema and the tables are filled in when the rule is validated.
 fn definition(statement: &mut Cursor<'_>) -> Result<RuleDefinition, Error> {
     let name = statement.lowercase_name("a rule name")?;
+    let node_type = match statement.take("ON") {
+        true if statement.take("TYPE") => event::node_type(statement)?,
+        true => return statement.expected("TYPE"),
+        false => String::new(),
+    };
     let severity = statement.take("SEVERITY").then(|| SEVERITIES.into_iter().find(|(word, _)| statement.take(word)));
     let Some((_, severity)) = severity.flatten() else {
         return statement.expected("SEVERITY INFO, SEVERITY WARNING or SEVERITY CRITICAL");
@@ -45,7 +50,7 @@ fn definition(statement: &mut Cursor<'_>) -> Result<RuleDefinition, Error> {
         return statement.expected("a SELECT");
     }
     let select = view::definition(statement, "rule")?;
-    Ok(RuleDefinition { name, severity: severity.into(), for_s, hint, select, ..RuleDefinition::default() })
+    Ok(RuleDefinition { name, node_type, severity: severity.into(), for_s, hint, select, ..RuleDefinition::default() })
 }
 
 /// A duration such as `'1h 30m'` or `5 MINUTE`, rounded up to seconds.

@@ -11,7 +11,7 @@ use unum_proto::typed_rows;
 use super::entry::Entry;
 use super::information_schema::pushed::instance;
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
-use super::{collectors, rollouts};
+use super::{collectors, rollouts, service_changes, verdicts};
 use crate::statement::view::{quoted_name, quoted_text};
 
 /// The number of sample intervals without a rule evaluation after which findings are reported as stale.
@@ -30,6 +30,8 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::streamed(&rollouts::ROLLOUTS, rollouts::rollout_rows),
     Entry::streamed(&rollouts::NODES, rollouts::node_rows),
     Entry::streamed(&rollouts::EVIDENCE, rollouts::evidence_rows),
+    Entry::streamed(&verdicts::TABLE, verdicts::rows),
+    Entry::streamed(&service_changes::TABLE, service_changes::rows),
     Entry::small(&collectors::COLLECTORS),
     Entry::streamed(&collectors::NODES, collectors::node_rows),
 ];
@@ -40,8 +42,11 @@ pub(crate) fn has_findings(table: &SystemTable) -> bool {
 }
 
 fn create_statement(definition: &RuleDefinition) -> String {
-    let RuleDefinition { name, for_s, hint, select, .. } = definition;
-    let (name, severity) = (quoted_name(name), severity_name(definition.severity()).to_uppercase());
+    let RuleDefinition { name, node_type, for_s, hint, select, .. } = definition;
+    let (mut name, severity) = (quoted_name(name), severity_name(definition.severity()).to_uppercase());
+    if !node_type.is_empty() {
+        name = format!("{name} ON TYPE {}", quoted_text(node_type));
+    }
     format!("CREATE OR REPLACE RULE {name} SEVERITY {severity} FOR '{for_s}s'\nHINT {}\nAS {select}", quoted_text(hint))
 }
 
@@ -105,6 +110,7 @@ typed_rows! {
     "last_sample_id": UInt64, "Last sample on which it ran" => sample_id(rule.sample_id);
     "evaluated_at": Timestamp, "Time of the last evaluation's data (leader clock)" => evaluated_at_us(rule);
     "create_statement": Text, "Statement that recreates it" => create_statement(definition);
+    "on_type": Text, "Node type in its clause ON TYPE" => nullable(&definition.node_type);
 }
 
 static RULES: SystemTable = SystemTable {

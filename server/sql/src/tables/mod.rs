@@ -35,12 +35,14 @@ pub mod registry;
 pub mod rollouts;
 pub mod scan;
 pub(crate) mod scope;
+mod service_changes;
 pub(crate) mod stored_views;
 mod system_scan;
 pub(crate) mod target;
 pub mod tracking;
 mod truncation;
 pub mod unum;
+mod verdicts;
 mod visibility;
 pub(crate) mod warnings;
 

@@ -2,7 +2,7 @@
 
 use unum_catalog::State;
 use unum_catalog::settings::TargetState;
-use unum_catalog::settings::rollout::reason_of;
+use unum_catalog::settings::rollout::{awaits_decision, reason_of};
 use unum_dialect::syntax::names::INSPECTION;
 use unum_proto::model::ChangeId;
 use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutEvidence, RolloutState};
@@ -10,6 +10,10 @@ use unum_proto::typed_rows;
 
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
 use super::unum::config::changes;
+use super::verdicts;
+
+/// The state of an experiment that has its verdict.
+pub const EXPERIMENT: &str = "experiment";
 
 /// The `state` of `inspection.rollouts`.
 pub fn state_name(state: &State, rollout: &Rollout) -> &'static str {
@@ -21,6 +25,7 @@ pub fn state_name(state: &State, rollout: &Rollout) -> &'static str {
         RolloutState::Tripped | RolloutState::RolledBack => "rolled back",
         RolloutState::Completed => "completed",
         RolloutState::Cancelled => "cancelled",
+        RolloutState::Baking if awaits_decision(rollout) && rollout.pause_reason.is_empty() => EXPERIMENT,
         _ if rollout.is_paused => "paused",
         RolloutState::Suspended => "paused",
         RolloutState::Untested => "untested",
@@ -45,11 +50,11 @@ fn nullable(text: &str) -> Option<&str> {
 
 /// Whether `table` is one of the rollout tables. They share the privilege of `config_changes`.
 pub(super) fn contains(table: &SystemTable) -> bool {
-    [&ROLLOUTS, &NODES, &EVIDENCE].into_iter().any(|own| std::ptr::eq(own, table))
+    [&ROLLOUTS, &NODES, &EVIDENCE, &verdicts::TABLE].into_iter().any(|own| std::ptr::eq(own, table))
 }
 
 /// The rollouts whose change the reader sees in `config_changes`.
-fn visible(view: &ReadContext) -> impl Iterator<Item = (u64, &Rollout)> {
+pub(super) fn visible(view: &ReadContext) -> impl Iterator<Item = (u64, &Rollout)> {
     view.state.rollouts().filter(|(id, _)| changes::is_shown(view, (*id).into()))
 }
 
@@ -60,7 +65,7 @@ typed_rows! {
         let guards = rollout.guards.join(", ");
     }
     "change_id": UInt64, "Change ID" => id;
-    "state": Text, "applying, baking, paused, untested, completed, rolling back, rolled back, rollback failed or cancelled" => state_name(state, rollout);
+    "state": Text, "applying, baking, experiment, paused, untested, completed, rolling back, rolled back, rollback failed or cancelled" => state_name(state, rollout);
     "stage": UInt64, "Current or final stage, from 1" => u64::from(rollout.stage) + 1;
     "stages": UInt64, "Number of stages" => rollout.stages.len() as u64;
     "changed_nodes": UInt64, "Number of nodes in the stages that have started" => sizes().take(rollout.stage as usize + 1).sum::<u64>();
@@ -72,6 +77,7 @@ typed_rows! {
     "started_at": Timestamp, "Start of the first stage (leader clock)" => rollout.stages.first().and_then(|stage| stage.started_at_us);
     "updated_at": Timestamp, "Time of the last step (leader clock)" => rollout.updated_at_us;
     "rollback_id": UInt64, "ID of the change that restores the old values" => rollout.rollback;
+    "verdict": Text, "Whether the change has helped: better, worse or no evidence; NULL until a stage has been judged" => verdicts::of_rollout(rollout);
 }
 
 typed_rows! {

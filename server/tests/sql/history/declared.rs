@@ -14,8 +14,9 @@ use super::Replica;
 const HTTP: &str = "http(code int, total uint, busy int)";
 
 /// A program that counts requests by code.
-struct Process {
+pub(super) struct Process {
     node: NodeKey,
+    pub(super) version: &'static str,
     epoch: u64,
     declaration: TableDeclaration,
     /// The number of further columns, which are all 0.
@@ -23,15 +24,15 @@ struct Process {
 }
 
 impl Process {
-    fn start(replica: &Replica, id: &str) -> Self {
+    pub(super) fn start(replica: &Replica, id: &str) -> Self {
         let node = NodeKey::parse("web", id).unwrap();
         let epoch = replica.fixture.state.last_epoch(&node) + 1;
         let [key, counters] = ["code", "total"].map(|name| vec![name.parse().unwrap()]);
         let declaration = TableDeclaration::new("http".parse().unwrap(), key, counters, &format!("{id} {epoch}"));
-        Self { node, epoch, declaration: declaration.unwrap(), padding: 0 }
+        Self { node, version: "", epoch, declaration: declaration.unwrap(), padding: 0 }
     }
 
-    fn push(&mut self, replica: &mut Replica, rows: &str) {
+    pub(super) fn push(&mut self, replica: &mut Replica, rows: &str) {
         let row = self.declaration.to_row();
         let declarations = TableSnapshot::new(TableDeclaration::schema().into(), vec![row], replica.now_us());
         let columns: String = (0..self.padding).map(|number| format!(", c{number} int")).collect();
@@ -39,18 +40,21 @@ impl Process {
         let rows: String = rows.split_terminator(';').map(padded).collect();
         let tables = vec![replica.table(&HTTP.replace(')', &format!("{columns})")), &rows), declarations];
         let sequence = replica.fixture.state.revision + 1;
-        let push = Push::new(NodeDescription::new(self.node.clone()), self.epoch, sequence, tables).unwrap();
+        let mut node = NodeDescription::new(self.node.clone());
+        self.version.clone_into(&mut node.version);
+        node.labels.insert("zone".into(), format!("z{}", self.node.id));
+        let push = Push::new(node, self.epoch, sequence, tables).unwrap();
         replica.apply(Command::Pushes { received_at_us: replica.now_us(), pushes: vec![StampedPush::new(push)] });
         self.declaration.is_first = false;
     }
 
-    fn stop(mut self, replica: &mut Replica, rows: &str) {
+    pub(super) fn stop(mut self, replica: &mut Replica, rows: &str) {
         self.declaration.is_last = true;
         self.push(replica, rows);
     }
 }
 
-fn remove(replica: &mut Replica, id: &str) {
+pub(super) fn remove(replica: &mut Replica, id: &str) {
     replica.apply(Command::RemoveNode { at_us: replica.now_us(), node: NodeKey::parse("web", id).unwrap() });
 }
 

@@ -10,6 +10,8 @@ mod last_known;
 mod layouts;
 mod memory;
 mod model;
+mod present;
+mod quantiles;
 mod rates;
 mod report;
 mod summaries;

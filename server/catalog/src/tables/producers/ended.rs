@@ -84,6 +84,11 @@ impl State {
         self.history().latest_id() + 1
     }
 
+    /// The nodes that have rows of ended processes in a sample's table, with repetitions.
+    pub fn nodes_with_ended_rows<'a>(&'a self, sample: u64, table: &'a TableName) -> impl Iterator<Item = &'a NodeKey> {
+        self.ended.of(sample, table).map(|(node, _)| node)
+    }
+
     /// Whether the rows that wait for the next sample could be stored in a column of this type.
     pub(crate) fn ended_rows_fit(&self, table: &TableName, column: &ColumnName, data_type: DataType) -> bool {
         // Without automatic samples, they might wait forever.

@@ -11,10 +11,10 @@ mod ended;
 mod sampled;
 
 use unum_proto::model::{ColumnName, DECLARATIONS_TABLE, NodeKey, TableDeclaration, TableName};
-use unum_proto::stored::{Producer, TableKeys};
+use unum_proto::stored::{ProcessDescription, Producer, TableKeys};
 
 pub(crate) use self::ended::Ended;
-pub use self::sampled::{MARK_COLUMN, Mark, mark_position, without_mark};
+pub use self::sampled::{LABELS_COLUMN, MARK_COLUMN, Mark, VERSION_COLUMN, added_position, without_added};
 use super::pushed_rows;
 use crate::State;
 use crate::encoding::record_map::record_map;
@@ -37,6 +37,15 @@ pub(crate) struct Produced {
 impl State {
     fn producer(&self, node: &NodeKey, table: &TableName) -> Option<&Producer> {
         self.producers.get(&(node.clone(), table.clone())).map(|record| record.value())
+    }
+
+    fn process_description(&self, node: &NodeKey) -> Option<ProcessDescription> {
+        if !self.apply_rules().describes_producers() {
+            return None;
+        }
+        let described = &self.nodes.get(node)?.description;
+        let labels = serde_json::to_string(&described.labels).expect("a map of strings is JSON");
+        Some(ProcessDescription { version: described.version.clone(), labels })
     }
 
     /// Whether a node with rows in a table has declared this column as a key or counter.
@@ -115,7 +124,9 @@ impl Transition<'_> {
             starts_at_zero: declaration.is_first,
             ..Producer::default()
         });
-        Some(Producer { epoch, is_partial: declaration.is_partial, is_final: declaration.is_last, ..producer })
+        let description = producer.description.or_else(|| self.state.process_description(node));
+        let TableDeclaration { is_partial, is_last: is_final, .. } = *declaration;
+        Some(Producer { epoch, is_partial, is_final, description, ..producer })
     }
 
     /// Makes a process's declaration that of its table.

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
+use unum_catalog::State;
 use unum_catalog::history::History;
 use unum_history::{Budget, NodeHistory, Reservation, Scan, ScanRequest, Store};
 use unum_proto::model::{NodeKey, ValueRef};
@@ -18,6 +19,7 @@ use crate::history::files;
 use crate::history::functions::is_stored;
 use crate::history::history_error;
 use crate::history::output::Events;
+use crate::history::processes::fill_descriptions;
 use crate::history::resets::Resets;
 use crate::history::timeline::{Carry, ROW_OVERHEAD_BYTES, Step, Timeline};
 
@@ -47,6 +49,7 @@ impl Computed {
         request.nodes = files::only(nodes.to_vec());
         request.node_bytes_max = access.node_bytes_max;
         request.budget.clone_from(&access.budget);
+        request.unwritten.clone_from(&access.unwritten);
         let resets = match selection.rules.is_from_server {
             true => Resets::read(&access.store, &access.history, &request)?,
             false => Resets::default(),
@@ -79,7 +82,9 @@ impl Computed {
                 Ok(Some(Timeline::ending(self.next.insert(item).node.clone(), samples, carry)))
             }
             carry => {
-                let timeline = Timeline::new(samples, &item, columns(&self.selection, &item.columns), carry, true)?;
+                let mut columns = columns(&self.selection, &item.columns);
+                fill_descriptions(&self.selection.rules, &mut columns)?;
+                let timeline = Timeline::new(samples, &item, columns, carry, true)?;
                 if timeline.offset + timeline.steps.len() < samples.len() {
                     self.carries.insert(item.node, timeline.carry()?);
                 }
@@ -186,4 +191,6 @@ pub(super) struct Access {
     pub(super) history: History,
     pub(super) node_bytes_max: usize,
     pub(super) budget: Option<Arc<dyn Budget>>,
+    /// The state of the latest sample, if that has no file.
+    pub(super) unwritten: Option<Arc<State>>,
 }

@@ -55,7 +55,13 @@ impl Merge {
             .filter(|sample| !sample.is_summarized && is_stored(history, &header.table, sample));
         let is_totals = header.content == Content::Totals;
         Ok(Self {
-            access: Access { store: store.clone(), history: history.clone(), node_bytes_max: BYTES_MAX, budget: None },
+            access: Access {
+                store: store.clone(),
+                history: history.clone(),
+                node_bytes_max: BYTES_MAX,
+                budget: None,
+                unwritten: None,
+            },
             pieces: source::plan(&selection, &store.derived(), |_, _| is_totals),
             is_totals,
             nodes: store.nodes(&header.table, &files::references(stored)).map_err(history_error)?,

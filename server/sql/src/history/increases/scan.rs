@@ -116,6 +116,9 @@ fn select(request: &Request, samples: &[Sample]) -> Option<Selection> {
             _ => {}
         }
     }
+    if table.summing.as_ref().is_some_and(|summing| !summing.is_dense) {
+        labels.extend(rules.bound.filter(|bound| !labels.contains(bound)));
+    }
     counters.sort_unstable();
     counters.dedup();
     Some(Selection {
@@ -167,6 +170,7 @@ impl Scanner {
                 history: view.state.history().clone(),
                 node_bytes_max: view.limits.memory_bytes,
                 budget: Some(Arc::clone(account) as _),
+                unwritten: request.unwritten(),
             },
             groups: nodes.chunks(DerivedWriter::GROUP_NODES).map(<[NodeKey]>::to_vec).collect(),
             source: None,

@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use datafusion::common::HashMap;
+use unum_catalog::NodeStatus;
 use unum_proto::model::{NodeKey, Value, ValueRef};
 
 use super::buckets::Buckets;
-use super::part::{Part, Records, Selection};
+use super::part::{Part, Reading, Records, Selection};
 use super::sums::{Summary, Sums};
 use crate::Error;
 use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS};
@@ -30,6 +31,9 @@ pub(in crate::history) struct Summing {
     pub(in crate::history) buckets: Buckets,
     /// Whether a series also gets result rows for time buckets in which its counters did not increase.
     pub(in crate::history) is_dense: bool,
+    /// Whether the buckets between two pushes of a running node repeat the result of the later push, and those after
+    /// its last push the result of that one. The rates of nodes that push rarely then add up in every bucket.
+    pub(in crate::history) spreads: bool,
 }
 
 /// The data that is common to all result rows of one series.
@@ -47,6 +51,10 @@ struct Series {
     /// The first bucket in which the series exists. The bucket bounds are used only if idle buckets also get rows.
     first_bucket: Option<usize>,
     latest_bucket: Option<usize>,
+    /// Whether it is a bucket of a histogram. A quantile needs their bounds even if they have not increased.
+    is_of_histogram: bool,
+    /// Its last row and that row's counters, if results are spread.
+    last: Option<(Row, Vec<ValueRef<'static>>)>,
 }
 
 #[derive(Debug, Default)]
@@ -60,7 +68,11 @@ struct NodeState {
     covered_s: Option<f64>,
     /// The length of the bucket's intervals at both ends of which the node existed.
     existed_us: i64,
+    /// Whether the node was not up at an end of one of the bucket's intervals.
+    was_unavailable: bool,
     sums: Sums,
+    /// The earlier buckets whose rows wait for the node's next push.
+    waiting: Vec<usize>,
     /// The number of series in the current bucket that were already emitted as result rows.
     returned: usize,
 }
@@ -71,6 +83,7 @@ struct Share {
     bucket: usize,
     covered_s: Option<f64>,
     existed_us: i64,
+    was_unavailable: bool,
     /// Pairs of record index and series index.
     pairs: Vec<(usize, usize)>,
     /// A bitmask of the samples that fall into this bucket. `present` lists the series that exist in any of them.
@@ -78,7 +91,7 @@ struct Share {
     present: Vec<usize>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Row {
     identity: Arc<Identity>,
     bucket: usize,
@@ -86,6 +99,8 @@ struct Row {
     summary: Option<Summary>,
     /// Whether the series was observed in this bucket. If so, a missing increase is reported as zero instead of NULL.
     has_data: bool,
+    /// Whether it repeats the result of another bucket.
+    is_copy: bool,
 }
 
 /// The rows of the next batch.
@@ -95,6 +110,14 @@ struct Output {
     /// The selected counters, row by row.
     counters: Vec<ValueRef<'static>>,
     bytes: usize,
+}
+
+impl Output {
+    fn push(&mut self, row: Row, counters: impl Iterator<Item = ValueRef<'static>>) {
+        self.bytes += row.identity.row_bytes;
+        self.counters.extend(counters);
+        self.rows.push(row);
+    }
 }
 
 /// Sums counter increases by time bucket, and emits the sums as result rows.
@@ -136,10 +159,12 @@ impl Totals {
                 share.covered_s = plus(share.covered_s, part.interval_s(step));
                 share.existed_us += self.selection.length_us(part.offset + step..part.offset + step + 1);
             }
+            let is_up = |reading: &Option<Reading>| reading.is_some_and(|own| own.status == NodeStatus::Up);
+            share.was_unavailable |= !part.readings[step - 1..=step].iter().all(is_up);
             share.steps |= 1_u64.unbounded_shl(step as u32);
         }
         let positions = self.add_series(&part, pruning)?;
-        for share in shares.iter_mut().filter(|_| self.summing.is_dense) {
+        for share in shares.iter_mut().filter(|_| self.summing.is_dense || self.selection.rules.bound.is_some()) {
             let series = positions.iter().zip(&part.series.presence);
             share.present = series.filter_map(|(position, own)| position.filter(|_| own & share.steps != 0)).collect();
         }
@@ -169,11 +194,7 @@ impl Totals {
                     let position = matches[row].then(|| {
                         let identity = Identity::new(&self.selection, &part.node, &values, row);
                         self.bytes += identity.memory_bytes(&self.selection);
-                        state.series.push(Series {
-                            identity: Arc::new(identity),
-                            first_bucket: None,
-                            latest_bucket: None,
-                        });
+                        state.series.push(Series::new(&self.selection, identity));
                         state.series.len() - 1
                     });
                     state.positions.insert(*hash, position);
@@ -206,6 +227,7 @@ impl Totals {
                 }
                 state.covered_s = plus(state.covered_s, share.covered_s);
                 state.existed_us += share.existed_us;
+                state.was_unavailable |= share.was_unavailable;
                 state.sums.add(selection, part, &share.pairs);
                 share.present.iter().for_each(|series| state.series[*series].latest_bucket = Some(share.bucket));
                 shares.pop_front();
@@ -242,7 +264,7 @@ impl Totals {
         };
         let id = |position: usize| ValueRef::UInt64(selection.samples[position].id);
         let value = |number: usize| {
-            let Row { identity, bucket, covered_s, summary, has_data } = &output.rows[number];
+            let Row { identity, bucket, covered_s, summary, has_data, is_copy } = &output.rows[number];
             let bucket = &self.summing.buckets.0[*bucket];
             let ends = Some(&bucket.ends).filter(|ends| !ends.is_empty());
             let counter = || match summary {
@@ -259,6 +281,7 @@ impl Totals {
                 Origin::PreviousSampleId => id(ends?.start - 1),
                 Origin::SampleId => id(ends?.end - 1),
                 Origin::SampledAt => ValueRef::Timestamp(selection.samples[ends?.end - 1].at_us),
+                Origin::Covered if *is_copy => return None,
                 Origin::Covered => ValueRef::Float64((*covered_s)?),
                 Origin::FirstSampleId => id(summary.as_ref()?.first),
                 Origin::LastSampleId => id(summary.as_ref()?.last),
@@ -291,6 +314,14 @@ impl Identity {
     }
 }
 
+impl Series {
+    fn new(selection: &Selection, identity: Identity) -> Self {
+        let bound = selection.rules.bound.and_then(|column| selection.label_position(column));
+        let is_of_histogram = bound.is_some_and(|position| selection.rules.is_bucket(&identity.labels[position]));
+        Self { identity: Arc::new(identity), first_bucket: None, latest_bucket: None, is_of_histogram, last: None }
+    }
+}
+
 impl NodeState {
     /// Turns the buckets before `end` into rows. Returns false if the output is full before that is done.
     fn close_before(&mut self, end: usize, selection: &Selection, summing: &Summing, output: &mut Output) -> bool {
@@ -299,31 +330,63 @@ impl NodeState {
         while self.bucket < end {
             let absent_us = selection.length_us(summing.buckets.0[self.bucket].ends.clone()) - self.existed_us;
             let covered_s = plus(self.covered_s, (is_declared && absent_us > 0).then_some(absent_us as f64 / 1e6));
-            while let Some(Series { identity, first_bucket, latest_bucket }) = self.series.get(self.returned) {
-                if output.rows.len() >= BATCH_ROWS || output.bytes >= BATCH_BYTES {
-                    return false;
-                }
-                let summary = self.sums.summaries.get(self.returned).copied().flatten();
-                let exists = match is_declared {
-                    true => *latest_bucket == Some(self.bucket),
-                    false => first_bucket.is_some_and(|first| first <= self.bucket),
-                };
-                if summary.is_some() || (summing.is_dense && exists) {
-                    output.bytes += identity.row_bytes;
-                    output.counters.extend((0..selection.counters.len()).map(|at| self.sums.value(at, self.returned)));
-                    let (identity, bucket) = (Arc::clone(identity), self.bucket);
-                    let is_observed = selection.rules.drops_idle_rows || *latest_bucket == Some(bucket);
-                    let has_data = is_observed && covered_s.is_some();
-                    output.rows.push(Row { identity, bucket, covered_s, summary, has_data });
-                }
-                self.returned += 1;
-            }
-            self.sums.clear();
             let first = || self.series.iter().filter_map(|series| series.first_bucket).min().unwrap_or(end);
             let next = if summing.is_dense && !is_declared { first().clamp(self.bucket + 1, end) } else { end };
+
+            let awaits_push = summing.spreads && covered_s.is_none() && self.existed_us > 0 && !self.was_unavailable;
+            let awaits_push = awaits_push && self.sums.summaries.is_empty();
+            if awaits_push && next == self.bucket + 1 && next < summing.buckets.0.len() {
+                self.waiting.push(self.bucket);
+            } else {
+                while self.returned < self.series.len() {
+                    if output.rows.len() >= BATCH_ROWS || output.bytes >= BATCH_BYTES {
+                        return false;
+                    }
+                    self.return_series(selection, summing, (covered_s, awaits_push), output);
+                    self.returned += 1;
+                }
+                self.waiting.clear();
+            }
+
+            self.sums.clear();
             (self.bucket, self.covered_s, self.returned) = (next, None, 0);
-            self.existed_us = 0;
+            (self.existed_us, self.was_unavailable) = (0, false);
         }
         true
+    }
+
+    /// Adds the rows of the next series for the open bucket, and for the buckets that wait.
+    fn return_series(
+        &mut self,
+        selection: &Selection,
+        summing: &Summing,
+        (covered_s, awaits_push): (Option<f64>, bool),
+        output: &mut Output,
+    ) {
+        let (series, bucket) = (&mut self.series[self.returned], self.bucket);
+        let summary = self.sums.summaries.get(self.returned).copied().flatten();
+        let is_listed = series.latest_bucket == Some(bucket);
+        let exists = match selection.rules.marks {
+            Some(_) => is_listed,
+            None => series.first_bucket.is_some_and(|first| first <= bucket),
+        };
+        let has_data = (selection.rules.drops_idle_rows || is_listed) && covered_s.is_some();
+        let is_returned = if summing.is_dense { exists } else { series.is_of_histogram && has_data };
+        if summary.is_none() && !is_returned {
+            return;
+        }
+
+        let row = Row { identity: Arc::clone(&series.identity), bucket, covered_s, summary, has_data, is_copy: false };
+        let counters = (0..selection.counters.len()).map(|at| self.sums.value(at, self.returned));
+        if !summing.spreads {
+            return output.push(row, counters);
+        }
+        if !(awaits_push && is_listed) {
+            series.last = None;
+        }
+        let (source, counters) = &*series.last.get_or_insert_with(|| (row, counters.collect()));
+        for bucket in self.waiting.iter().copied().chain([bucket]) {
+            output.push(Row { bucket, is_copy: bucket != source.bucket, ..source.clone() }, counters.iter().copied());
+        }
     }
 }

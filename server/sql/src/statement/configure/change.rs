@@ -87,7 +87,7 @@ pub struct Options {
     pub force: bool,
 }
 
-/// `ROLLOUT sizes [BAKE duration] [GUARD rules]`.
+/// `ROLLOUT sizes [BAKE duration] [GUARD rules] [EXPERIMENT]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RolloutClause {
     /// The total number of changed nodes after each stage. The last one is 100%.
@@ -96,6 +96,8 @@ pub struct RolloutClause {
     pub bake: Duration,
     /// The names of the rules whose findings trip the rollout's guard.
     pub guards: Vec<String>,
+    /// Whether the rollout waits for a user once its first stage has a verdict.
+    pub is_experiment: bool,
 }
 
 /// The size of the canary stage.

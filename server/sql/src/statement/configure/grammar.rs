@@ -325,7 +325,11 @@ impl<'a> ConfigureParser<'a> {
             return invalid("BAKE must be at least 1s");
         }
         let guards = if self.cursor.take("GUARD") { self.list("guards", GUARDS_MAX, Self::rule)? } else { Vec::new() };
-        Ok(RolloutClause { sizes, bake, guards })
+        let is_experiment = self.cursor.take("EXPERIMENT");
+        if is_experiment && sizes.len() == 1 {
+            return invalid("an experiment needs unchanged nodes, so its first stage must be below 100%");
+        }
+        Ok(RolloutClause { sizes, bake, guards, is_experiment })
     }
 
     fn list<T>(&mut self, what: &str, max: usize, item: fn(&mut Self) -> Result<T, Error>) -> Result<Vec<T>, Error> {

@@ -8,7 +8,7 @@
 //! CANCEL CHANGE id
 //! ROLLBACK CHANGE id [DRY RUN] [WAIT 10s]
 //! -- options, in any order: DRY RUN, CANARY 10%, CANARY 1, IF REVISION = n, ENFORCE, WAIT 10s, CHANGE KEY 'text',
-//! -- ROLLOUT 1, 25%, 100% [BAKE 10m] [GUARD rule, …]
+//! -- ROLLOUT 1, 25%, 100% [BAKE 10m] [GUARD rule, …] [EXPERIMENT]
 //! ```
 //!
 //! This module parses them; `unum_service::node_config` selects the nodes and applies the change.
@@ -150,6 +150,11 @@ pub fn settings_read(condition: Option<&Expr>) -> Result<Select, Error> {
     Ok(Select { reads_last_known: true, ..Select::metadata(statement) })
 }
 
+/// Parses a query that the planning of a rollout has built.
+pub fn planning_read(sql: &str) -> Result<Select, Error> {
+    Ok(Select::metadata(parsed(sql)?))
+}
+
 /// Builds the query that reports a change's progress.
 pub fn outcome_read(change: ChangeId, dry_run: bool) -> Result<Select, Error> {
     let columns = match dry_run {
@@ -212,7 +217,12 @@ mod tests {
     fn rollout_clause_is_parsed_and_validated() {
         let options = |sql: &str| parsed(sql).map(|configure| configure.unwrap().options);
         let sizes = vec![Canary::Nodes(1), Canary::Percent(25), Canary::Percent(100)];
-        let expected = RolloutClause { sizes, bake: Duration::from_secs(7200), guards: vec!["a".into(), "b".into()] };
+        let expected = RolloutClause {
+            sizes,
+            bake: Duration::from_secs(7200),
+            guards: vec!["a".into(), "b".into()],
+            is_experiment: false,
+        };
         for start in ["SET CONFIG t k = 4", "UPDATE cluster_config SET value = 4 WHERE `key` = 'k'"] {
             let options = options(&format!("{start} ROLLOUT 1, 25%, 100% BAKE 2h GUARD A, `b` WAIT ENFORCE")).unwrap();
             assert_eq!((options.rollout.as_ref(), options.wait), (Some(&expected), Some(Duration::from_secs(3600))));
@@ -225,6 +235,7 @@ mod tests {
             ("ROLLOUT 1,2,3,4,5,6,7,8,9,10,100%", "at most 9"),
             ("ROLLOUT 100% BAKE 500ms", "at least 1s"),
             ("ROLLOUT 100% BAKE 25h", "BAKE 25h exceeds"),
+            ("ROLLOUT 100% EXPERIMENT", "needs unchanged nodes"),
             ("ROLLOUT 100% GUARD", "a rule name"),
             ("ROLLOUT 100% CANARY 1", "ROLLOUT with CANARY"),
         ] {

@@ -43,7 +43,14 @@ fn generate(random: &mut SmallRng) -> (RolloutClause, Vec<String>) {
         text += &format!(" {} {written}", if index == 0 { "GUARD" } else { "," });
         guards.push(name.to_owned());
     }
-    (RolloutClause { sizes, bake: Duration::from_secs(bake_s), guards }, text.split(' ').map(str::to_owned).collect())
+    let is_experiment = sizes.len() > 1 && random.random();
+    if is_experiment {
+        text += " experiment";
+    }
+    (
+        RolloutClause { sizes, bake: Duration::from_secs(bake_s), guards, is_experiment },
+        text.split(' ').map(str::to_owned).collect(),
+    )
 }
 
 fn statement(random: &mut SmallRng, tokens: &[String]) -> String {

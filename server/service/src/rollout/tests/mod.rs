@@ -1,23 +1,29 @@
 //! Rollouts over synthetic samples. As in the faults that they reproduce, a node serves 10 to 15 requests a second and
 //! is polled every 5 s.
 
+mod verdicts;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use async_trait::async_trait;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use unum_catalog::State;
 use unum_proto::model::NodeKey;
+use unum_proto::stored::Judgement;
 use unum_sql::configure::Canary;
 
 use super::batch::Timeline;
 use super::compare::{Load, Statement};
 use super::controls;
 use super::counters::{Counters, Readings};
+use super::estimate::{Ratio, Slice};
 use super::observation::Effect;
-use super::plan::{Role, divide};
+use super::plan::{Class, Role, divide};
 use super::stage::{Standing, Subject};
-use super::tables::{STATEMENTS, STATUS};
+use super::tables::{RequestTable, STATEMENTS, STATUS};
+use super::verdict::{self, Pool};
 use super::workload::Workload;
 use crate::query::Error;
 
@@ -48,6 +54,8 @@ const STEADY: Work = Work { requests: 60.0, time_s: 0.06, errors: 0.0, evictions
 struct Poll {
     node: usize,
     role: Role,
+    /// The number of the sample that will have this poll.
+    sample: u64,
     /// The number of this node's earlier polls with the new value, if it has that value.
     changed_for: Option<u64>,
     /// The number of stages that have started, and whether that includes the last.
@@ -68,6 +76,8 @@ struct Fleet {
     latest: u64,
     interval_s: u64,
     has_restarts: bool,
+    /// Those of the stages that have passed.
+    judgements: Vec<Judgement>,
 }
 
 #[derive(Debug)]
@@ -88,7 +98,8 @@ impl Fleet {
             changed_for: None,
             samples: BTreeMap::new(),
         };
-        Self { nodes: (0..standbys + primaries).map(node).collect(), latest: 0, interval_s: 0, has_restarts: false }
+        let nodes = (0..standbys + primaries).map(node).collect();
+        Self { nodes, latest: 0, interval_s: 0, has_restarts: false, judgements: Vec::new() }
     }
 
     fn sample(&mut self, stage: usize, is_last_stage: bool, work: &mut dyn FnMut(Poll) -> Work) {
@@ -96,7 +107,8 @@ impl Fleet {
         self.latest += 1;
         for (index, node) in self.nodes.iter_mut().enumerate() {
             for _ in seconds.clone().filter(|second| (second + index as u64).is_multiple_of(POLL_S)) {
-                let poll = Poll { node: index, role: node.role, changed_for: node.changed_for, stage, is_last_stage };
+                let Node { role, changed_for, .. } = *node;
+                let poll = Poll { node: index, role, sample: self.latest, changed_for, stage, is_last_stage };
                 let (new, (covered_s, sum)) = (work(poll), node.samples.entry(self.latest).or_default());
                 *covered_s += POLL_S as f64;
                 sum.requests += new.requests;
@@ -110,7 +122,7 @@ impl Fleet {
 
     /// Runs a rollout until it completes or is rolled back. Returns a pause if the guard does not trip during it.
     async fn roll_out(
-        mut self,
+        &mut self,
         sizes: &[Canary],
         (interval_s, bake_s): (u64, u64),
         mut work: impl FnMut(Poll) -> Work,
@@ -147,7 +159,7 @@ impl Fleet {
                 let (settled, latest) = (start + 1, self.latest);
                 let timeline =
                     Timeline { oldest: 1, reference, start, settled, latest, interval_s, bake_s, has_restarts };
-                let workload = Workload::assess(&self, timeline, &subjects, &controls).await;
+                let workload = Workload::assess(self, timeline, &subjects, &controls).await;
                 let (effect, summary) =
                     (workload.observations[0].effect, workload.observations[0].evidence.summary.clone());
                 let outcome =
@@ -158,12 +170,22 @@ impl Fleet {
                     Effect::Doubt | Effect::Gap => paused = paused.or(Some(outcome)),
                     Effect::Healthy if paused.is_some() || latest < settled + bake_samples => {}
                     Effect::Healthy if stage == last => return outcome,
-                    Effect::Healthy => break,
+                    Effect::Healthy => break self.judge(timeline, subjects[0].class.clone()).await,
                     _ => {}
                 }
             }
         }
         unreachable!("the last stage returns")
+    }
+
+    async fn judge(&mut self, timeline: Timeline, class: Class) {
+        let keys = |is_changed: bool| {
+            let nodes = self.nodes.iter().filter(|node| node.changed_for.is_some() == is_changed);
+            nodes.map(|node| node.key.clone()).collect()
+        };
+        let pools = BTreeMap::from([(class, Pool { changed: keys(true), unchanged: keys(false) })]);
+        let judgement = verdict::judge(self, timeline, &pools).await.unwrap();
+        self.judgements.push(judgement);
     }
 
     fn between(&self, node: &NodeKey, samples: &Range<u64>) -> Vec<(u64, f64, Work)> {
@@ -175,6 +197,19 @@ impl Fleet {
 
 #[async_trait]
 impl Counters for Fleet {
+    fn request_tables(&self, _: &NodeKey) -> Vec<RequestTable> {
+        vec![RequestTable::of_statements(&State::default())]
+    }
+
+    async fn slices(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Vec<Slice>>, Error> {
+        let slice = |(.., Work { requests, time_s, errors, .. }): (u64, f64, Work)| Slice {
+            failures: Ratio { total: errors, requests },
+            time: Ratio { total: time_s, requests },
+        };
+        let slices = |node: &NodeKey| self.between(node, samples).into_iter().map(slice).collect();
+        Ok(nodes.iter().map(|node| (node.id.to_string(), slices(node))).collect())
+    }
+
     async fn readings(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Readings>, Error> {
         let mut all = BTreeMap::new();
         for node in nodes {
@@ -192,15 +227,16 @@ impl Counters for Fleet {
     ) -> Result<BTreeMap<String, Load>, Error> {
         let mut all = BTreeMap::new();
         for node in nodes {
-            let mut load = Load { has_statements: true, ..Load::default() };
+            let mut load = Load::default();
+            load.has_statements = true;
             for (_, seconds, work) in self.between(node, samples) {
                 load.seconds += seconds;
                 load.requests += work.requests;
                 let statement: &mut Statement = load.statements.entry("d1".to_owned()).or_default();
                 statement.executions += work.requests;
                 statement.time_s += work.time_s;
-                *load.failures.entry((STATEMENTS, "sum_errors")).or_default() += work.errors;
-                *load.failures.entry((STATUS, "evicted_keys")).or_default() += work.evictions;
+                load.add_failures(STATEMENTS, "", work.errors);
+                load.add_failures(STATUS, "evicted_keys", work.evictions);
             }
             all.extend((load.seconds > 0.0).then(|| (node.id.to_string(), load)));
         }
@@ -235,7 +271,7 @@ async fn setting_that_blocks_writes_stops_one_primary() {
         (Role::Primary, Some(_)) => Work::default(),
         _ => STEADY,
     };
-    for (fleet, stage) in [(Fleet::new(3, 3), 3), (Fleet::new(1, 1), 2)] {
+    for (mut fleet, stage) in [(Fleet::new(3, 3), 3), (Fleet::new(1, 1), 2)] {
         let outcome = fleet.roll_out(THREE_STAGES, SHORT, work).await;
         assert_stops(&outcome, Effect::Harm, stage, "statements per second");
         assert_eq!(outcome.changed_primaries, 1);
@@ -287,7 +323,7 @@ async fn traffic_that_leaves_all_nodes_in_the_last_stage_pauses() {
 async fn burst_of_errors_at_the_change_pauses_unless_a_restart_explains_it() {
     let work = |poll: Poll| Work { errors: if poll.changed_for == Some(0) { 50.0 } else { 0.0 }, ..STEADY };
     assert_stops(&Fleet::new(0, 3).roll_out(TWO_STAGES, SHORT, work).await, Effect::Doubt, 1, "may be chance");
-    let restarted = Fleet { has_restarts: true, ..Fleet::new(0, 3) };
+    let mut restarted = Fleet { has_restarts: true, ..Fleet::new(0, 3) };
     assert_stops(&restarted.roll_out(TWO_STAGES, SHORT, work).await, Effect::Healthy, 2, "");
 }
 
