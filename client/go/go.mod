@@ -4,6 +4,7 @@ go 1.26.0
 
 require (
 	github.com/shirou/gopsutil/v4 v4.26.12
+	go.uber.org/goleak v1.3.0
 	google.golang.org/grpc v1.85.0
 	google.golang.org/protobuf v1.36.12
 )

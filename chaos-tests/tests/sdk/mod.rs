@@ -1,9 +1,9 @@
-//! The Rust and Python SDKs, and the publisher protocol.
+//! The Rust, Python and Go SDKs, and the publisher protocol.
 
 mod client;
 mod fleet;
 mod follow;
-mod go_example;
+mod go;
 mod integrations;
 mod one_address;
 mod presence;

@@ -26,7 +26,10 @@ type snapshot struct {
 
 // tableSource is a table of a running node. Only the runner uses it.
 type tableSource struct {
-	Table
+	schema      *wire.TableSchema
+	declaration declaration
+	fill        func(context.Context, *rows.Buffer) error
+
 	// The provider's current call, which may have outlasted its push.
 	call chan reading
 	// The size of the previous rows.

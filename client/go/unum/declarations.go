@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"unum.invalid/unum.git/client/go/internal/rows"
 	"unum.invalid/unum.git/client/go/internal/wire"
 )
 
@@ -37,51 +36,63 @@ func (d declaration) exists() bool {
 	return len(d.key) > 0 || len(d.counters) > 0
 }
 
-// declare reads the options of the fields' tags.
-func declare(fields []rows.Field, columns []*wire.Column) (declaration, error) {
-	result := declaration{roles: map[string]*string{}}
-	for at, field := range fields {
-		if err := result.add(columns[at], field.Options); err != nil {
-			return result, fmt.Errorf("column %s %w", field.Column, err)
+// mark gives a column one of the options.
+type mark struct {
+	column, option string
+}
+
+func declare(marks []mark, columns []*wire.Column, isPartial bool) (declaration, error) {
+	result := declaration{roles: map[string]*string{}, isPartial: isPartial}
+	for _, mark := range marks {
+		at := slices.IndexFunc(columns, func(column *wire.Column) bool { return column.Name == mark.column })
+		if at < 0 {
+			return result, fmt.Errorf("the rows have no column %s; use the name of a field in snake case", mark.column)
+		}
+		if err := result.add(columns[at], mark.option); err != nil {
+			return result, fmt.Errorf("column %s %w", mark.column, err)
 		}
 	}
+
 	if len(result.roles) > 0 && result.roles[roleRequests] == nil {
-		return result, errors.New("the roles failures and seconds need the role requests; tag the column that counts them")
+		return result, errors.New("the roles failures and seconds need the role requests; name the column that counts them")
+	}
+	if isPartial && len(result.counters) == 0 {
+		return result, errors.New("it is partial, but has no counters; declare one, or omit Partial")
 	}
 	return result, nil
 }
 
-func (d *declaration) add(column *wire.Column, options []string) error {
-	var isKey, isCounter, hasRole bool
-	for _, option := range options {
-		switch option {
-		case optionKey:
-			isKey = true
-		case optionCounter:
-			isCounter = true
-		case roleRequests, roleFailures, roleSeconds:
-			if hasRole {
-				return errors.New("has two roles; give it one")
-			}
-			if other := d.roles[option]; other != nil {
-				return fmt.Errorf("has the role %s, and so has %s; give it to one", option, *other)
-			}
-			d.roles[option] = &column.Name
-			isCounter, hasRole = true, true
-		default:
-			return fmt.Errorf("has the unknown option %q; use key, counter, requests, failures or seconds", option)
-		}
+func (d *declaration) add(column *wire.Column, option string) error {
+	name := column.Name
+	isCounter := slices.Contains(d.counters, name)
+	if slices.Contains(d.key, name) || (isCounter && option == optionKey) {
+		return errors.New("appears twice among the key and the counters; name it once")
 	}
 
-	switch {
-	case isKey && isCounter:
-		return errors.New("is both in the key and a counter; choose one")
-	case isKey:
-		d.key = append(d.key, column.Name)
-	case isCounter && !slices.Contains(numericTypes, column.DataType):
+	switch option {
+	case optionKey:
+		d.key = append(d.key, name)
+		return nil
+	case optionCounter:
+	case roleRequests, roleFailures, roleSeconds:
+		for role, other := range d.roles {
+			if *other == name {
+				return errors.New("has two roles; give it one")
+			}
+			if role == option {
+				return fmt.Errorf("has the role %s, and so has %s; give it to one", role, *other)
+			}
+		}
+		d.roles[option] = &name
+	default:
+		return fmt.Errorf("has the unknown option %q; use key, counter, requests, failures or seconds", option)
+	}
+
+	if !slices.Contains(numericTypes, column.DataType) {
 		return errors.New("is a counter, but not a number; use an integer, a float or a time.Duration")
-	case isCounter:
-		d.counters = append(d.counters, column.Name)
+	}
+	if !isCounter {
+		d.counters = append(d.counters, name)
 	}
 	return nil
 }

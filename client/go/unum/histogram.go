@@ -139,8 +139,7 @@ func (h *Histogram) addTo(node *Node) error {
 	table.schema.Columns = append(table.schema.Columns,
 		&wire.Column{Name: "le", DataType: wire.DataType_DATA_TYPE_FLOAT64},
 		&wire.Column{Name: "count", DataType: wire.DataType_DATA_TYPE_UINT64})
-	table.declaration = declaration{key: append(slices.Clone(h.labels), "le"), counters: []string{"count"}}
-	return table.addTo(node)
+	return table.Key(h.labels...).Key("le").Counters("count").addTo(node)
 }
 
 func (h *Histogram) check() error {

@@ -16,10 +16,11 @@ const tablesMax = 62
 
 // Table declares a table. Start reports any mistake in it.
 type Table struct {
-	schema      *wire.TableSchema
-	declaration declaration
-	fill        func(context.Context, *rows.Buffer) error
-	err         error
+	schema    *wire.TableSchema
+	marks     []mark
+	isPartial bool
+	fill      func(context.Context, *rows.Buffer) error
+	err       error
 }
 
 // NewTable publishes the rows that provider returns as cluster_NAME. The node calls it before each push, and reads the
@@ -59,7 +60,11 @@ func NewTableContext[R any](name string, provider func(context.Context) ([]R, er
 	}
 
 	table.schema.Columns = encoder.Columns
-	table.declaration, table.err = declare(encoder.Fields, encoder.Columns)
+	for _, field := range encoder.Fields {
+		for _, option := range field.Options {
+			table.mark(option, field.Column)
+		}
+	}
 	table.fill = func(ctx context.Context, buffer *rows.Buffer) error {
 		values, err := provider(ctx)
 		if err != nil {
@@ -70,9 +75,38 @@ func NewTableContext[R any](name string, provider func(context.Context) ([]R, er
 	return table
 }
 
+// Key adds columns to the key, which identifies a row within the node. Like Counters and Roles, it takes the place of
+// tags for a row type that cannot have them.
+func (t *Table) Key(columns ...string) *Table {
+	return t.mark(optionKey, columns...)
+}
+
+// Counters declares columns that start at zero with the node and with each new key, and never decrease.
+func (t *Table) Counters(columns ...string) *Table {
+	return t.mark(optionCounter, columns...)
+}
+
+// Roles names the counters of requests, of their failures and of their total seconds, which a rollout's guard compares.
+// The last two may be empty.
+func (t *Table) Roles(requests, failures, seconds string) *Table {
+	for _, role := range []mark{{requests, roleRequests}, {failures, roleFailures}, {seconds, roleSeconds}} {
+		if role.column != "" {
+			t.mark(role.option, role.column)
+		}
+	}
+	return t
+}
+
 // Partial declares that the table omits some keys, as a top ten does, so that a new key may have older counts.
 func (t *Table) Partial() *Table {
-	t.declaration.isPartial = true
+	t.isPartial = true
+	return t
+}
+
+func (t *Table) mark(option string, columns ...string) *Table {
+	for _, column := range columns {
+		t.marks = append(t.marks, mark{column, option})
+	}
 	return t
 }
 
@@ -89,14 +123,15 @@ func (t *Table) addTo(node *Node) error {
 			return fmt.Errorf("table %s: %w", name, err)
 		}
 	}
-	if t.declaration.isPartial && len(t.declaration.counters) == 0 {
-		return fmt.Errorf("table %s is partial, but has no counters; tag one, or omit Partial", name)
+	declared, err := declare(t.marks, t.schema.Columns, t.isPartial)
+	if err != nil {
+		return fmt.Errorf("table %s: %w", name, err)
 	}
 	if slices.ContainsFunc(node.tables, func(other *tableSource) bool { return other.schema.Name == name }) {
 		return fmt.Errorf("table %s is registered twice; give each table its own name", name)
 	}
 
-	node.tables = append(node.tables, &tableSource{Table: *t})
+	node.tables = append(node.tables, &tableSource{schema: t.schema, declaration: declared, fill: t.fill})
 	return nil
 }
 
@@ -123,6 +158,6 @@ func (n *Node) addNodeInfo() error {
 		row.IP, row.Version = n.description.Ip, n.config.Version
 		return []hostinfo.Row{row}
 	})
-	n.tables = append(n.tables, &tableSource{Table: *table})
+	n.tables = append(n.tables, &tableSource{schema: table.schema, fill: table.fill})
 	return table.err
 }
