@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterable, Mapping
 
 from .._mapping.kinds import BOOL, TEXT
-from .declaration import Declaration
+from .declaration import ROLES, Declaration
 from .tables import Snapshot, Table
 
 DECLARATIONS_TABLE = "table_declarations"
@@ -18,6 +18,7 @@ _COLUMNS = {
     "is_first": BOOL,
     "is_last": BOOL,
 }
+_ROLE_COLUMNS = {f"{role}_column": TEXT for role in ROLES}
 
 
 class Process:
@@ -34,6 +35,8 @@ class DeclarationsTable:
     def __init__(self, declarations: Mapping[str, Declaration], process: Process) -> None:
         self._declarations = declarations
         self._process = process
+        has_roles = any(declaration.roles for declaration in declarations.values())
+        self._columns = _COLUMNS | _ROLE_COLUMNS if has_roles else _COLUMNS
 
     def snapshot(self, *, is_last: bool) -> Snapshot:
         rows = [
@@ -45,10 +48,11 @@ class DeclarationsTable:
                 "process": self._process.id,
                 "is_first": name not in self._process.published,
                 "is_last": is_last,
+                **{f"{role}_column": column for role, column in declaration.roles.items()},
             }
             for name, declaration in self._declarations.items()
         ]
-        snapshot = Table(DECLARATIONS_TABLE, lambda: rows, columns=_COLUMNS).collect()
+        snapshot = Table(DECLARATIONS_TABLE, lambda: rows, columns=self._columns).collect()
         assert snapshot, "a table with fixed columns always has a snapshot"
         return snapshot
 

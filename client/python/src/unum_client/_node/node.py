@@ -139,6 +139,9 @@ class Node:
         key: Sequence[str] | None = None,
         counters: Sequence[str] | None = None,
         partial: bool = False,
+        requests: str | None = None,
+        failures: str | None = None,
+        seconds: str | None = None,
     ) -> Self:
         """Publishes the rows that `provider` returns as `cluster_NAME`.
 
@@ -149,7 +152,16 @@ class Node:
         `key` names the columns that identify a row. `counters` names those that only grow, and start at zero with the
         process and with each new key. Without a key, such a table has one row. `partial` says that it does not list
         every key, as in a top ten. A node with counters pushes once more when it stops.
+
+        `requests`, `failures` and `seconds` name the counters of requests, of those that failed, and of their total
+        time. A rollout's guard then compares them without a rule. They need not be listed in `counters`.
         """
+        self._check_new_table(name)
+        roles = {"requests": requests, "failures": failures, "seconds": seconds}
+        self._add_table(Table(name, provider, row, types, declaration=parse_declaration(key, counters, partial, roles)))
+        return self
+
+    def _check_new_table(self, name: str) -> None:
         self._check_stopped()
         check_name("table", name)
         if is_built_in(name):
@@ -158,10 +170,10 @@ class Node:
             raise ProgrammingError(f"table {name} is already registered")
         if len(self._tables) == TABLES_MAX:
             raise ProgrammingError(f"cannot register table {name}; the limit is {TABLES_MAX} tables")
-        table = Table(name, provider, row, types, declaration=parse_declaration(key, counters, partial))
-        _check_room_for_declarations(name, [*self._tables.values(), table])
-        self._tables[name] = table
-        return self
+
+    def _add_table(self, table: Table) -> None:
+        _check_room_for_declarations(table.name, [*self._tables.values(), table])
+        self._tables[table.name] = table
 
     def setting(self, key: str, setting: Setting[Any]) -> Self:
         """Publishes a setting in `cluster_config`, and lets `SET CONFIG` change it."""
