@@ -63,7 +63,7 @@ async fn survives_crashes_and_forks() -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn declared_counters_lose_no_counts() -> anyhow::Result<()> {
-    run_over_tls(&["test_declarations.py", "test_counters.py"]).await
+    run_over_tls(&["test_declarations.py", "test_counters.py", "test_histograms.py"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@
 from ._client import Ack, Client, Result
 from ._diagnostic import Diagnostic
 from ._follow import Follower, LiveResult
-from ._node import Node, NodeStatus, Setting, SettingsOrigin
+from ._node import Histogram, Node, NodeStatus, Setting, SettingsOrigin
 from ._values import Column, Row
 from ._watch import Batch
 from .dbapi import connect
@@ -33,6 +33,7 @@ __all__ = [
     "Diagnostic",
     "Error",
     "Follower",
+    "Histogram",
     "InterfaceError",
     "LiveResult",
     "Node",

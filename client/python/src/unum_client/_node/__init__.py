@@ -1,7 +1,8 @@
 """A long-running publisher, on the protocol of docs/PROTOCOL.md."""
 
+from .histogram import Histogram
 from .node import Node
 from .setting import Setting
 from .status import NodeStatus, SettingsOrigin
 
-__all__ = ["Node", "NodeStatus", "Setting", "SettingsOrigin"]
+__all__ = ["Histogram", "Node", "NodeStatus", "Setting", "SettingsOrigin"]

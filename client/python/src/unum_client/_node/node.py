@@ -22,6 +22,7 @@ from .._values import Row
 from ..errors import InterfaceError, OtherClusterError, ProgrammingError
 from .declaration import parse_declaration
 from .declarations_table import DECLARATIONS_TABLE, Process
+from .histogram import DEFAULT_BOUNDS, Histogram
 from .loop_watchdog import LoopWatchdog
 from .names import check_name
 from .options import LOOP_TIMEOUT_S, Options
@@ -160,6 +161,19 @@ class Node:
         roles = {"requests": requests, "failures": failures, "seconds": seconds}
         self._add_table(Table(name, provider, row, types, declaration=parse_declaration(key, counters, partial, roles)))
         return self
+
+    def histogram(
+        self, name: str, *, labels: Sequence[str] = (), bounds: Iterable[float] = DEFAULT_BOUNDS
+    ) -> Histogram:
+        """Returns a new histogram, which is published as `cluster_NAME`.
+
+        The table has a column for each label, a bucket's upper bound `le`, and the `count` of observations up to it.
+        `bounds` are 1 to 100 ascending numbers, by default from 0.001 to 60. A bucket for infinity is added.
+        """
+        self._check_new_table(name)
+        histogram = Histogram(name, labels, bounds)
+        self._add_table(histogram._table())
+        return histogram
 
     def _check_new_table(self, name: str) -> None:
         self._check_stopped()

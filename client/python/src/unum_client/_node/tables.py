@@ -54,7 +54,7 @@ class Snapshot:
 
 
 class Table:
-    """`columns` gives a built-in table's fixed types instead of `row`."""
+    """`columns` gives the fixed types of a built-in table or a histogram instead of `row`."""
 
     def __init__(
         self,
