@@ -9,5 +9,6 @@ mod one_address;
 mod presence;
 mod publishing;
 mod python_node;
+mod scenarios;
 mod sdk_node;
 mod watch;

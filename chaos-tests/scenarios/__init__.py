@@ -1,0 +1,1 @@
+"""The scenarios that every SDK must pass. README.md describes them."""

@@ -1,0 +1,1 @@
+"""Runs the replicas and the drivers of a scenario."""

@@ -1,0 +1,20 @@
+"""The SDKs that have a driver."""
+
+import sys
+from typing import Literal, NamedTuple
+
+
+class Sdk(NamedTuple):
+    """The commands run in `drivers/`. They can contain `{binaries}`, and `{scratch}` for a temporary directory."""
+
+    port: Literal["grpc", "http"]
+    # It must be the driver's own process, because scenarios kill and pause it.
+    command: list[str]
+    # Runs once, before the first scenario.
+    build: list[str] | None = None
+
+
+SDKS = {
+    "python": Sdk("http", [sys.executable, "-B", "python.py"]),
+    "rust": Sdk("grpc", ["{binaries}/examples/scenario_driver"]),
+}
