@@ -71,7 +71,7 @@ def test_node_follows_the_pace_unless_it_ignores_it(cluster: Cluster, drivers: D
         return cluster.metric("unum_pace")
 
     with overloaded(cluster):
-        until(lambda: pace() == 3, timeout_s=120)
+        until(lambda: pace() == 3, timeout_s=60)
     paced = drivers.publish("paced", interval=OFTEN_S, tables=[table()])
     ignoring = drivers.publish("ignoring", interval=OFTEN_S, tables=[table()], ignore_pace=True)
 

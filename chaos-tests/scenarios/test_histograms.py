@@ -59,13 +59,13 @@ def test_label_sets_beyond_a_thousand_count_as_other(cluster: Cluster, drivers: 
     assert buckets(cluster, "route = '/0'") == [(1, 1), (math.inf, 2)]
 
 
-def test_long_label_value_does_not_cost_the_table(cluster: Cluster, drivers: Drivers) -> None:
+def test_label_value_is_cut_to_256_bytes_between_characters(cluster: Cluster, drivers: Drivers) -> None:
     """A series is never dropped, so a row beyond the cluster's limit would be in every later push."""
     node = drivers.publish(histograms=[histogram(["route"], [1])])
-    observe(node, (["é" * 70_000], 0), (["/"], 0))
+    observe(node, (["/" + "é" * 70_000], 0), (["/" + "é" * 128], 0))
     node.call("push_now")
     assert node.status("table_errors") == {}
-    assert cluster.sql("SELECT SUM(count) FROM cluster_latency WHERE le = 1") == [(2,)]
+    assert cluster.sql("SELECT route, count FROM cluster_latency WHERE le = 1") == [("/" + "é" * 127, 2)]
 
 
 def test_totals_add_up_the_observations_of_processes_that_have_ended(cluster: Cluster, drivers: Drivers) -> None:

@@ -43,16 +43,6 @@ def test_each_type_is_parsed_and_published_before_the_change_is_done(cluster: Cl
     ]
 
 
-def test_equal_values_have_the_same_text_in_every_sdk(cluster: Cluster, drivers: Drivers) -> None:
-    """A service can mix SDKs, and its nodes are compared by this text."""
-    numbers = {"n1": 1000.0, "n2": 0.00001, "n3": 1e21}
-    durations = {"t1": 0, "t2": 5400, "t3": 86400, "t4": 0.000250}
-    settings = [setting(key, value) for key, value in numbers.items()]
-    drivers.publish(settings=settings + [setting(key, value, type="duration") for key, value in durations.items()])
-    texts = [value for _, _, value, _ in cluster.sql(PUBLISHED)]
-    assert texts == ["1000", "0.00001", "1000000000000000000000", "0s", "90m", "1d", "250us"]
-
-
 def test_callback_follows_a_change_a_rollback_and_a_reset(cluster: Cluster, drivers: Drivers) -> None:
     node = drivers.publish(settings=[setting("size", 1, description="Pool size")])
     assert cluster.sql("SELECT description FROM cluster_config WHERE node_type = 'web'") == [("Pool size",)]

@@ -160,6 +160,9 @@ impl Hook {
 /// Returns a setting's current value.
 type Getter = Box<dyn Fn() -> Json + Send>;
 
+/// Hides the number of labels, which is part of a histogram's type.
+type Observer = Box<dyn Fn(&Observation) -> Result<()>>;
+
 #[derive(Default)]
 struct Driver {
     node: Option<Node>,
@@ -167,7 +170,7 @@ struct Driver {
     last_awaited: Option<LiveResult<ResultRow>>,
     hooks: BTreeMap<String, Arc<Hook>>,
     rows: BTreeMap<String, Arc<Mutex<Vec<Row>>>>,
-    histograms: BTreeMap<String, Histogram>,
+    histograms: BTreeMap<String, Observer>,
     /// Validators read other settings through it.
     settings: Arc<Mutex<BTreeMap<String, Getter>>>,
 }
@@ -183,7 +186,9 @@ impl Driver {
             Command::SetRows { table, rows } => *self.rows[&table].lock() = rows,
             Command::SetBehavior { name, behavior } => self.hooks[&name].set_behavior(behavior),
             Command::Calls { name } => return Ok(json!(self.hooks[&name].calls.lock().len())),
-            Command::Observe { histogram, observations } => self.observe(&histogram, observations)?,
+            Command::Observe { histogram, observations } => {
+                observations.iter().try_for_each(&self.histograms[&histogram])?
+            }
             Command::Settings => return Ok(self.settings.lock().iter().map(|(key, get)| (key, get())).collect()),
             Command::Changes { key } => return Ok(json!(*self.hooks[&key].calls.lock())),
             Command::WaitForSettings { timeout } => {
@@ -244,7 +249,11 @@ impl Driver {
             builder = self.add_table(builder, table);
         }
         for histogram in start.histograms {
-            builder = self.add_histogram(builder, histogram)?;
+            builder = match histogram.labels.len() {
+                0 => self.add_histogram::<0>(builder, histogram)?,
+                1 => self.add_histogram::<1>(builder, histogram)?,
+                _ => self.add_histogram::<2>(builder, histogram)?,
+            };
         }
         for setting in start.settings {
             builder = self.add_setting(builder, setting)?;
@@ -280,24 +289,23 @@ impl Driver {
         builder.try_table_with(&spec.name, move || hook.enter(Json::Null).map(|()| rows.lock().clone()), options)
     }
 
-    fn add_histogram(&mut self, builder: NodeBuilder, spec: HistogramSpec) -> Result<NodeBuilder> {
+    fn add_histogram<const LABELS: usize>(&mut self, builder: NodeBuilder, spec: HistogramSpec) -> Result<NodeBuilder> {
+        let labels = to_array::<LABELS>(&spec.labels)?;
         let histogram = match spec.bounds {
             Some(bounds) => {
                 let bounds: Vec<f64> = bounds.iter().map(|bound| bound.parse()).collect::<Result<_, _>>()?;
-                Histogram::with_bounds(spec.labels, bounds)
+                Histogram::with_bounds(labels, bounds)
             }
-            None => Histogram::new(spec.labels),
+            None => Histogram::new(labels),
         };
         let builder = builder.histogram(&spec.name, &histogram);
-        self.histograms.insert(spec.name, histogram);
-        Ok(builder)
-    }
 
-    fn observe(&self, histogram: &str, observations: Vec<Observation>) -> Result<()> {
-        for Observation { labels, value } in observations {
-            self.histograms[histogram].observe(labels.iter().map(String::as_str), value.parse()?);
-        }
-        Ok(())
+        let observe = move |observation: &Observation| {
+            histogram.observe(to_array(&observation.labels)?, observation.value.parse()?);
+            Ok(())
+        };
+        self.histograms.insert(spec.name, Box::new(observe));
+        Ok(builder)
     }
 
     fn add_setting(&mut self, builder: NodeBuilder, spec: SettingSpec) -> Result<NodeBuilder> {
@@ -376,6 +384,10 @@ impl SettingSpec {
         }
         Ok(())
     }
+}
+
+fn to_array<const LABELS: usize>(labels: &[String]) -> Result<[&str; LABELS]> {
+    Ok(<&[String; LABELS]>::try_from(labels)?.each_ref().map(String::as_str))
 }
 
 fn to_json<T: Serialize>(value: &T) -> Json {

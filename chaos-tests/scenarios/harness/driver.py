@@ -23,8 +23,6 @@ REPLY_TIMEOUT_S = 2 * WAIT_TIMEOUT_S
 # With this interval, a node pushes only for a cause, and its TTL outlasts the scenario.
 RARELY_S = 3600
 OFTEN_S = 0.2
-# The TTL of a node that pushes often.
-TTL_MIN_S = 3
 
 
 class SdkError(Exception):

@@ -21,7 +21,8 @@ def overloaded(cluster: Cluster) -> Iterator[None]:
     def keep_pushing(number: int) -> None:
         client = cluster.client()
         while not is_over.is_set():
-            client.push(f"load/n{number}", "load", [{"noise": os.urandom(4).hex()}])
+            # Before each raise of the pace, the leader waits for a time that follows the nodes' TTL.
+            client.push(f"load/n{number}", "load", [{"noise": os.urandom(4).hex()}], ttl="1s")
 
     slow_syncs = ["-e", "trace=fdatasync", "-e", f"inject=fdatasync:delay_enter={SYNC_TIME_US}"]
     command = ["strace", "-f", "-qq", "-o", os.devnull, *slow_syncs, "-p", str(cluster.processes[1].pid)]

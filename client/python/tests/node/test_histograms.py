@@ -25,13 +25,13 @@ def test_values_and_labels_are_converted(client, new_node, name):
     assert counts(client, name, "value") == [("200", 1), ("200", 2), ("200", 3)]
 
 
-def test_label_values_that_cannot_be_stored_are_replaced(client, new_node, name):
+def test_label_values_that_are_not_unicode_are_replaced(client, new_node, name):
     node = new_node()
     histogram = node.histogram(name, labels=["route"], bounds=[1])
-    for route in "/\udc80", "/\udc81", "x" * 70_000, "x" * 257:
+    for route in "/\udc80", "/\udc81":
         histogram.observe(0, route=route)
     node.start(wait=30)
-    assert counts(client, name, "route") == [("/?", 2)] * 2 + [("x" * 256, 2)] * 2
+    assert counts(client, name, "route") == [("/?", 2)] * 2
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ LABEL_SETS_MAX = 1000
 # The value of every label beyond that many label sets.
 OTHER = "(other)"
 # A series is never dropped, so one oversized row would have the table rejected for the rest of the process's life.
-LABEL_VALUE_CHARS_MAX = 256
+LABEL_VALUE_BYTES_MAX = 256
 BUCKET_COLUMNS = {"le": FLOAT64, "count": UINT64}
 
 _HISTOGRAMS: weakref.WeakSet["Histogram"] = weakref.WeakSet()
@@ -128,8 +128,8 @@ def _finite_bounds(bounds: Iterable[float]) -> list[float]:
 
 
 def _publishable(text: str) -> str:
-    """Shortens a label's value, and replaces unpaired surrogates, which UTF-8 cannot represent."""
-    return text[:LABEL_VALUE_CHARS_MAX].encode(errors="replace").decode()
+    """Cuts a label's value between characters, and replaces unpaired surrogates, which UTF-8 cannot represent."""
+    return text.encode(errors="replace")[:LABEL_VALUE_BYTES_MAX].decode(errors="ignore")
 
 
 def _after_fork() -> None:
