@@ -15,6 +15,7 @@ class Sdk(NamedTuple):
 
 
 SDKS = {
+    "go": Sdk("grpc", ["env", "GORACE=halt_on_error=1 atexit_sleep_ms=0", "{scratch}/go"], ["go/build.sh", "{scratch}/go"]),
     "python": Sdk("http", [sys.executable, "-B", "python.py"]),
     "rust": Sdk("grpc", ["{binaries}/examples/scenario_driver"]),
 }

@@ -80,7 +80,7 @@ func (r *unumResolver) Close() {
 // run keeps the last backends while Unum is unreachable.
 func (r *unumResolver) run(ctx context.Context) {
 	var adopted *unum.Result[route]
-	for {
+	for ctx.Err() == nil {
 		// Only the end of ctx fails this wait.
 		result, err := r.backends.WaitForChange(ctx, adopted)
 		if err != nil {
