@@ -46,7 +46,7 @@ def test_node_uses_a_renewed_certificate_and_keeps_its_own_while_the_files_are_i
     certs = {id: cluster.issue(f"node/web/{id}") for id in ("renewed", "invalid")}
     options = {"interval": OFTEN_S, "tables": [table()], "settings": [setting("size", 1)]}
     nodes = {id: drivers.publish(id, None, certs=directory, **options) for id, directory in certs.items()}
-    (certs["invalid"] / "key.pem").write_text("half written")
+    (certs["invalid"] / "certificate.pem").write_text("half written")
     cluster.unum("cert", "revoke", "node/web/renewed")
     until(lambda: nodes["renewed"].status("error"))
     cluster.issue("node/web/renewed")

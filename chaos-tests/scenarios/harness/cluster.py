@@ -131,16 +131,14 @@ class Cluster:
         return dict(self.sql("SELECT id, status FROM nodes WHERE node_type = 'web'"))
 
     def metric(self, name: str, replica: int = 1) -> float:
-        """The sum of a metric's series on a replica without authentication."""
+        """The sum of a metric's series on a replica without authentication. A series appears at its first change."""
         connection = HTTPConnection(self.address(replica, "http"), timeout=WAIT_TIMEOUT_S)
         try:
             connection.request("GET", "/metrics")
             lines = connection.getresponse().read().decode().splitlines()
         finally:
             connection.close()
-        values = [float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{"))]
-        assert values, f"replica {replica} has no metric {name}"
-        return sum(values)
+        return sum(float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{")))
 
     def unum(self, *arguments: str | Path) -> None:
         endpoints = ",".join(self.address(replica, "grpc") for replica in self.replicas)

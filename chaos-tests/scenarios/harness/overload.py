@@ -1,17 +1,20 @@
 """Overloads a replica on any machine, with a slow disk and many pushes in progress."""
 
+import json
 import os
 import subprocess
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
 
 from .cluster import Cluster
+from .waiting import WAIT_TIMEOUT_S
 
-SYNC_TIME_US = 900_000
+SYNC_TIME_US = 700_000
 # Fewer than 32 pushes in progress never count as overload.
-PUSHERS = 48
+PUSHERS = 96
 
 
 @contextmanager
@@ -19,10 +22,16 @@ def overloaded(cluster: Cluster) -> Iterator[None]:
     is_over = threading.Event()
 
     def keep_pushing(number: int) -> None:
-        client = cluster.client()
-        while not is_over.is_set():
-            # Before each raise of the pace, the leader waits for a time that follows the nodes' TTL.
-            client.push(f"load/n{number}", "load", [{"noise": os.urandom(4).hex()}], ttl="1s")
+        # Before each raise of the pace, the leader waits for a time that follows the nodes' TTL.
+        node = {"key": {"node_type": "load", "id": f"n{number}"}, "ttl_ms": 3000}
+        with closing(HTTPConnection(cluster.address(1, "http"), timeout=WAIT_TIMEOUT_S)) as connection:
+            sequence = 0
+            while not is_over.is_set():
+                sequence += 1
+                push = {"node": node, "epoch": 1, "sequence": sequence}
+                connection.request("POST", "/v1/ingest/publish", json.dumps(push))
+                reply = json.load(connection.getresponse())
+                assert "accepted" in reply or "unavailable" in reply, reply
 
     slow_syncs = ["-e", "trace=fdatasync", "-e", f"inject=fdatasync:delay_enter={SYNC_TIME_US}"]
     command = ["strace", "-f", "-qq", "-o", os.devnull, *slow_syncs, "-p", str(cluster.processes[1].pid)]
