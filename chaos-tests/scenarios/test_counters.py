@@ -119,6 +119,8 @@ def test_short_lived_processes_lose_no_counts(cluster: Cluster, drivers: Drivers
         node.set_rows(row(requests=50))
         node.stop()
     assert total(cluster, since) == (400, False)
+    options = cluster.sql("SELECT key_columns, counter_columns, keys_from FROM information_schema.table_options")
+    assert options == [("route", "requests", "program")]
 
 
 def test_crash_makes_the_total_a_lower_bound(cluster: Cluster, drivers: Drivers) -> None:
@@ -175,7 +177,8 @@ def test_last_push_waits_for_the_lease_of_a_crashed_predecessor(cluster: Cluster
     assert cluster.sql(LAST_ROWS) == [(2, "stopped")]
 
 
-def test_node_without_counters_calls_no_provider_at_the_stop(drivers: Drivers) -> None:
+def test_node_without_counters_calls_no_provider_at_the_stop(cluster: Cluster, drivers: Drivers) -> None:
     node = drivers.publish(tables=[table(row(), key=["route"])])
     node.call("stop")
     assert node.calls() == 1
+    assert declared(cluster, "is_last") == [(False,)] and cluster.statuses() == {"a": "stopped"}

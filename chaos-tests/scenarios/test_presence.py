@@ -49,12 +49,18 @@ def test_stop_closes_the_stream_and_is_no_crash(cluster: Cluster, drivers: Drive
     stays(cluster.statuses, {"a": "stopped"}, NOTICE_S)
 
 
-def test_failure_of_a_proxy_is_no_crash(cluster: Cluster, drivers: Drivers) -> None:
+def test_node_behind_a_proxy_keeps_its_connections_and_their_loss_is_no_crash(
+    cluster: Cluster, drivers: Drivers
+) -> None:
     with relay_to(drivers.endpoints()[0]) as relay:
         node = drivers.publish(endpoints=[relay.address])
-        node.call("push_now")
         before = cluster.sql(STATUS)
-        stays(lambda: streams(cluster), 0, 0.5)
+        for _ in range(10):
+            node.call("push_now")
+            stays(lambda: streams(cluster), 0, 0.05)
+        # One for the pushes, and one for the stream that the replica has declined to watch.
+        assert len(relay.arrivals) <= 2
+
         relay.target = None
         stays(lambda: cluster.sql(STATUS), before, NOTICE_S)
 

@@ -45,7 +45,8 @@ def test_secret_is_masked_and_survives_a_restart(cluster: Cluster, drivers: Driv
 
 
 def test_new_node_reports_the_secret_that_it_lacks(cluster: Cluster, drivers: Drivers) -> None:
-    drivers.publish(certs=cluster.issue("node/web/a"), settings=SETTINGS)
+    certs = cluster.issue("node/web/a")
+    drivers.publish(certs=certs, settings=SETTINGS)
     set_secret(cluster)
     cluster.sql("SET CONFIG web other = 1 WAIT")
     new = drivers.publish("b", certs=cluster.issue("node/web/b"), settings=SETTINGS)
@@ -58,6 +59,8 @@ def test_new_node_reports_the_secret_that_it_lacks(cluster: Cluster, drivers: Dr
     set_secret(cluster)
     assert new.settings()["signing"] == "hunter2"
     assert (new.status("settings_origin"), new.status("setting_errors"), cluster.sql(drift)) == ("cluster", {}, [])
+    without_lease = drivers.start(certs=certs, settings=SETTINGS)
+    assert without_lease.settings()["signing"] == "hunter2"
 
 
 def test_secret_for_a_lost_key_leaves_the_settings_incomplete(cluster: Cluster, drivers: Drivers) -> None:

@@ -8,7 +8,7 @@ from .harness.specs import setting
 from .harness.waiting import reaches, until
 
 PUBLISHED = "SELECT `key`, type, value, default_value FROM cluster_config WHERE node_type = 'web' ORDER BY 1"
-DRIFT = "SELECT node_id, `key` FROM config_drift WHERE node_type = 'web' AND reason = 'desired'"
+DRIFT = "SELECT node_id, `key`, state FROM config_drift WHERE node_type = 'web' AND reason = 'desired'"
 BOUNDS = [setting("min", 1, not_above="max"), setting("max", 10, not_below="min")]
 
 
@@ -88,6 +88,7 @@ def test_hung_callback_fails_only_its_change_until_it_returns(cluster: Cluster, 
     reaches(lambda: states(cluster, last_change(cluster)), {"slow": "failed"})
     cluster.sql("SET CONFIG web slow = 2, other = 1")
     reaches(lambda: states(cluster, last_change(cluster)), {"slow": "failed", "other": "applied"})
+    assert "has not returned within 5s" in outcomes(cluster, last_change(cluster))["slow"][1]
     assert node.changes("slow") == [1]
 
     node.set_behavior("slow", "return")
@@ -102,8 +103,10 @@ def test_dependent_values_change_together_and_are_restored_together(cluster: Clu
         assert node.settings() == {"min": low, "max": high}
     for assignment in "max = 100", "min = 50", "max = 200":
         cluster.sql(f"SET CONFIG web {assignment} WAIT")
-    node.stop()
-    assert drivers.start(settings=BOUNDS).settings() == {"min": 50, "max": 200}
+
+    # The second process lacks the lease.
+    for id in "b", "a":
+        assert drivers.start(id, settings=BOUNDS).settings() == {"min": 50, "max": 200}
 
 
 def test_start_returns_with_the_current_values_even_without_the_lease(cluster: Cluster, drivers: Drivers) -> None:
@@ -133,8 +136,9 @@ def test_value_survives_deploys_that_rename_retype_or_reject_its_key(cluster: Cl
         # Reports are sent in order, so any rejection has arrived after this.
         cluster.sql(f"SET CONFIG web other = {turn} WAIT")
         assert node.settings()[changed["key"]] == changed["default"]
-        assert node.status("setting_errors").keys() == {changed["key"]} & {"size"}
-        reaches(lambda: cluster.sql(DRIFT), [("a", "size")])
+        is_known = changed["key"] == "size"
+        assert list(node.status("setting_errors")) == (["size"] if is_known else [])
+        reaches(lambda: cluster.sql(DRIFT), [("a", "size", "rejected" if is_known else "applied")])
         node.stop()
         node = drivers.publish(settings=usual)
         assert node.settings()["size"] == 5
@@ -150,6 +154,26 @@ def test_process_that_rejects_the_current_value_gets_the_previous_one(cluster: C
     reaches(strict.settings, {"size": 2})
     assert "5 is not allowed" in strict.status("setting_errors")["size"]
     assert drivers.start("b", settings=[setting("size", 1)]).settings() == {"size": 5}
+    reaches(lambda: [node_id for node_id, _, _ in cluster.sql(DRIFT)], ["a"])
+
+    strict.stop()
+    assert drivers.start(settings=[setting("size", 1)]).settings() == {"size": 5}
+    reaches(lambda: cluster.sql(DRIFT), [])
+
+
+def test_pause_that_removes_an_ephemeral_node_changes_no_running_value(cluster: Cluster, drivers: Drivers) -> None:
+    settings = [setting("of_type", 1), setting("own", 1), setting("other", 0)]
+    node = drivers.publish(interval=OFTEN_S, labels={"unum.ephemeral": "true"}, settings=settings)
+    cluster.sql("SET CONFIG web of_type = 5 WAIT")
+    cluster.sql("SET CONFIG 'web/a' own = 6 WAIT")
+    node.freeze()
+    reaches(cluster.statuses, {})
+    node.resume()
+    reaches(cluster.statuses, {"a": "up"})
+
+    # The node has then seen all earlier messages.
+    cluster.sql("SET CONFIG web other = 1 WAIT")
+    assert (node.changes("of_type"), node.changes("own")) == ([5], [6])
 
 
 def test_removal_of_the_node_changes_no_running_value(cluster: Cluster, drivers: Drivers) -> None:
