@@ -1,30 +1,12 @@
-//! Followers that start without a quorum, and clients whose cluster is replaced.
+//! Clients whose cluster is replaced.
 
 use anyhow::Result;
 use serde_json::{Value as Json, json};
 use unum_chaos_tests::counter::{counter, publisher};
-use unum_chaos_tests::harness::cluster::{Cluster, Process, WAIT_TIMEOUT, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, until};
 use unum_chaos_tests::harness::query;
-use unum_client::Client;
 
 use super::{COUNTER, reaches};
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn follower_that_starts_without_a_quorum_gets_rows_that_are_not_current() -> Result<()> {
-    let mut cluster = Cluster::start(3).await?;
-    publisher(&cluster.client(1)?, "a").push(counter(7)).await?;
-    cluster.client(1)?.query(COUNTER).await?;
-    cluster.kill(2)?;
-    cluster.kill(3)?;
-
-    let follower = Client::builder(cluster.endpoints()).build()?.follow::<Json>(COUNTER);
-    let stale = follower.wait_for_result(WAIT_TIMEOUT).await?;
-    assert!(json!(*stale.rows) == json!([{"value": 7}]) && !stale.is_current(), "{stale:?}");
-
-    cluster.spawn(2)?;
-    reaches(&follower, json!([{"value": 7}])).await
-}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]

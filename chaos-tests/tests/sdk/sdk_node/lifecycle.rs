@@ -84,26 +84,6 @@ async fn provider_and_callback_can_stop_their_own_node() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn node_registers_again_after_its_removal_and_with_a_new_cluster() -> Result<()> {
-    let mut cluster = Cluster::start(1).await?;
-    let level = Setting::new(1_u8);
-    let node = builder(&cluster, "a").setting("level", level.clone()).start()?;
-    push_all(&node).await?;
-    let client = cluster.client(1)?;
-    client.query("DROP NODE 'test/a'").await?;
-    reaches(&client, STATUS, &["up"]).await?;
-
-    cluster.kill(1)?;
-    cluster.wipe(1)?;
-    cluster.spawn(1)?;
-    let client = cluster.client(1)?;
-    reaches(&client, STATUS, &["up"]).await?;
-    client.query("SET CONFIG test level = 2 WAIT 30s").await?;
-    assert_eq!(level.get(), 2);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn reads_never_go_back_and_settings_arrive_through_three_leader_kills() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

@@ -1,10 +1,10 @@
 //! `Node`: a program's own tables and settings.
 
-mod counters;
 mod lifecycle;
 mod manual;
 mod nested;
 mod process;
+mod reserved_tables;
 mod security;
 mod service;
 mod settings;

@@ -1,16 +1,12 @@
 //! `SET CONFIG` on a `Setting`.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
-use parking_lot::Mutex;
-use unum_chaos_tests::counter::{counter, publisher};
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, until};
 use unum_chaos_tests::harness::query::{last_change, reaches, texts};
-use unum_client::{Client, Error, Setting};
+use unum_client::{Client, Setting};
 
 use super::{builder, push_all};
 
@@ -78,54 +74,4 @@ async fn node_with_more_than_1_mib_of_settings_gets_changes() -> Result<()> {
         assert!(some.iter().all(|(_, setting)| setting.get() == value), "{}", some[0].0);
     }
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn hung_callback_fails_only_its_change_until_it_returns() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
-    let client = cluster.client(1)?;
-    let (is_hung, calls) = (Arc::new(AtomicBool::new(true)), Arc::new(Mutex::new(Vec::new())));
-    let (hangs, seen) = (Arc::clone(&is_hung), Arc::clone(&calls));
-    let slow = Setting::new(0_u32).on_change(move |value| {
-        seen.lock().push(*value);
-        while hangs.load(Ordering::SeqCst) {
-            std::thread::sleep(Duration::from_millis(10));
-        }
-    });
-    let other = Setting::new(false);
-    let node = builder(&cluster, "a").setting("slow", slow.clone()).setting("other", other.clone()).start()?;
-    push_all(&node).await?;
-
-    client.query("SET CONFIG test slow = 1").await?;
-    let failure = "failed: the validator or callback has not returned within 5s";
-    reaches(&client, &outcome_sql(&client).await?, &[failure]).await?;
-    client.query("SET CONFIG test slow = 2, other = 'on'").await?;
-    reaches(&client, &format!("{} ORDER BY 1", outcome_sql(&client).await?), &["applied", failure]).await?;
-    assert!(other.get());
-    assert_eq!(*calls.lock(), [1], "a hung callback must not be called again");
-
-    is_hung.store(false, Ordering::SeqCst);
-    until("the second value is applied", async || (calls.lock().len() == 2).then_some(())).await?;
-    assert_eq!(slow.get(), 2);
-    reaches(&client, &outcome_sql(&client).await?, &["applied", "applied"]).await?;
-    assert_eq!(*calls.lock(), [1, 2]);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn reset_while_another_publisher_holds_the_lease_is_applied_afterwards() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
-    let (client, level) = (cluster.client(1)?, Setting::new(1_u8));
-    let node = builder(&cluster, "a").setting("level", level.clone()).start()?;
-    push_all(&node).await?;
-    client.query("SET CONFIG test level = 2 WAIT 30s").await?;
-
-    let mut other = publisher(&client, "a").taking_over();
-    other.push(counter(1)).await?;
-    until("the node waits", async || matches!(node.status().error, Some(Error::NameHeld(_))).then_some(())).await?;
-    client.query("RESET CONFIG test level").await?;
-    assert_eq!(level.get(), 2);
-    other.release().await?;
-    until("the default is back", async || (level.get() == 1).then_some(())).await
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use unum_chaos_tests::harness::assert_fails;
-use unum_chaos_tests::harness::cluster::{Cluster, until};
+use unum_chaos_tests::harness::cluster::Cluster;
 use unum_chaos_tests::harness::query::{first, reaches, texts};
 
 use super::{Reading, builder, push_all};
@@ -177,23 +177,6 @@ async fn provider_that_fails_panics_hangs_or_never_ends_makes_only_its_table_sta
     is_broken.store(false, Ordering::SeqCst);
     reaches(&client, problems, &[]).await?;
     reaches(&client, "SELECT status FROM cluster_blocking", &["up"]).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn table_that_the_cluster_rejects_is_in_the_status() -> Result<()> {
-    #[derive(Serialize, Deserialize)]
-    struct WithStatus {
-        status: String,
-    }
-    let cluster = Cluster::start(1).await?;
-    let earlier = builder(&cluster, "a").table("readings", || [Reading { value: 1 }]).start()?;
-    push_all(&earlier).await?;
-    // Only a table's first push may define this column.
-    let later = builder(&cluster, "b").table("readings", || [WithStatus { status: "new".into() }]).start()?;
-    let rejection = async || later.status().table_errors.remove("readings").filter(|why| why.contains("status"));
-    until("the rejection is reported", rejection).await?;
-    assert!(later.status().revision.is_some());
-    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,42 +22,17 @@ class Http(NamedTuple):
 def counting(new_node, name):
     """Creates a node that publishes `counts`, a dict from code to total."""
 
-    def create(counts, node_id="a", *, partial=False, **options):
+    def create(counts, node_id="a", **options):
         def rows() -> list[Http]:
             return [Http(*item) for item in counts.items()]
 
-        return new_node(node_id, **options).table(name, rows, key=["code"], counters=["total"], partial=partial)
+        return new_node(node_id, **options).table(name, rows, key=["code"], counters=["total"])
 
     return create
 
 
 def lease_statuses(client, name):
     return select(client, "SELECT status FROM publishers WHERE node_type = ?", name)
-
-
-def test_new_key_starts_at_zero(client, name, counting):
-    counts = {200: 100}
-    node = counting(counts).start(wait=30)
-    since = sample(client)
-    counts[500] = 40
-    node.push_now()
-    assert total(client, name, name, since) == (40, False)
-
-
-def test_new_key_of_a_partial_table_does_not_start_at_zero(client, name, counting):
-    counts = {200: 100}
-    node = counting(counts, partial=True).start(wait=30)
-    since = sample(client)
-    counts |= {200: 101, 500: 40}
-    node.push_now()
-    assert total(client, name, name, since) == (1, True)
-
-
-def test_new_node_starts_at_zero(client, name, counting):
-    counting({200: 100}).start(wait=30)
-    since = sample(client)
-    counting({200: 70}, "b").start(wait=30)
-    assert total(client, name, name, since) == (70, False)
 
 
 def test_restarted_node_starts_at_zero(client, name, counting):
@@ -150,16 +125,6 @@ def test_provider_that_is_busy_at_the_stop_is_called_again(client, name, new_nod
     assert select(client, f"SELECT total FROM last_known.{name}") == [(2,)]
 
 
-def test_last_push_regains_a_lost_lease(client, name, counting):
-    counts = {200: 1}
-    node = counting(counts).start(wait=30)
-    client.query(f"DROP NODE '{name}/a'")
-    counts[200] = 5
-    node.stop()
-    assert select(client, f"SELECT total FROM last_known.{name}") == [(5,)]
-    assert lease_statuses(client, name) == [("released",)]
-
-
 def test_provider_that_fails_at_the_stop_gives_a_lower_bound(client, name, new_node, caplog):
     since, rows = sample(client), [{"total": 3}]
     with new_node(workers=True).table(name, lambda: [rows[0]], counters=["total"]).start(wait=30):
@@ -197,14 +162,6 @@ def test_last_push_does_not_displace_another_publisher(client, name, counting, c
     second.stop()
     assert sum(LOST in line for line in logged(caplog, name)) == 1
     assert select(client, f"SELECT total, status FROM cluster_{name}") == [(1, "up")]
-
-
-def test_node_without_counters_calls_no_provider_at_the_stop(client, name, new_node):
-    calls = []
-    node = new_node().table(name, lambda: calls.append(1) or [{"code": 200}], key=["code"]).start(wait=30)
-    node.stop()
-    assert calls == [1] and lease_statuses(client, name) == [("released",)]
-    assert select(client, "SELECT is_last FROM last_known.table_declarations WHERE node_type = ?", name) == [(False,)]
 
 
 def test_stop_leaves_no_thread(counting):

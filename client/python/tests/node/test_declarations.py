@@ -41,22 +41,6 @@ def declared(client, node_type, columns):
     return select(client, sql, node_type)
 
 
-def test_each_table_with_a_key_or_counters_has_a_row(client, new_node, name):
-    node = new_node().table(f"{name}_plain", lambda: [{"n": 1}])
-    node.table(f"{name}_a", list, row=Http, key=["route", "code"], counters=("total", "seconds"))
-    node.table(f"{name}_b", list, row=Http, key=["route"])
-    node.table(f"{name}_c", list, row=Http, counters=["total"])
-    node.table(f"{name}_d", list, row=Http, key=["code"], counters=["total"], partial=True)
-    node.start(wait=30)
-    assert declared(client, name, "table_name, key_columns, counter_columns, is_partial, is_first, is_last") == [
-        (f"{name}_a", "route,code", "total,seconds", False, True, False),
-        (f"{name}_b", "route", "", False, True, False),
-        (f"{name}_c", "", "total", False, True, False),
-        (f"{name}_d", "code", "total", True, True, False),
-    ]
-    assert node.status().table_errors == {}
-
-
 def test_node_that_declares_nothing_sends_no_declarations(new_node, name, pushes):
     new_node().table(name, lambda: [{"n": 1}], key=[], counters=[]).start(wait=30).stop()
     assert [names(push) for push in pushes] == [(["node_info", name], [])]

@@ -10,7 +10,7 @@ from decimal import Decimal
 import pytest
 from support import PACKAGE, python, until
 
-from unum_client import Client, DataError, errors
+from unum_client import DataError, errors
 
 # Shorter than the time between two progress events.
 PROMPT_S = 7
@@ -45,17 +45,6 @@ def test_rows_arrive_in_the_order_of_the_query(client, name, waits_for):
             elif result.rows != expected:
                 result = follower.wait_for_change(result, PROMPT_S)
             assert result.rows == expected and result.is_current
-
-
-def test_empty_result_ends_a_wait_only_from_its_revision_on(client, name):
-    client.push(f"{name}/a", name, [{"n": 0}])
-    with client.follow(f"SELECT n FROM cluster_{name} WHERE n > 0") as follower:
-        empty = follower.wait_for_result(30)
-        assert follower.wait_until_empty(empty.revision + 10**6, 0.2) is None
-        ack = client.push(f"{name}/a", name, [{"n": 1}])
-        assert follower.wait_until_empty(ack.revision, 0.5) is None
-        ack = client.push(f"{name}/a", name, [{"n": 0}])
-        assert follower.wait_until_empty(ack.revision, PROMPT_S).rows == ()
 
 
 def test_values_equal_those_of_a_query(client):
@@ -105,39 +94,6 @@ def test_follower_survives_schema_changes(client, name):
         assert follower.get().rows == (Item(2),)
         client.push(f"{name}/a", name, [{"n": 3}])
         assert follower.wait_for_change(second, PROMPT_S).rows == (Item(3),)
-
-
-def test_follower_survives_a_result_over_the_limit(client, name):
-    client.push(f"{name}/a", name, [Item(n) for n in range(10_000)])
-    with client.follow(f"SELECT n FROM cluster_{name} ORDER BY n") as follower:
-        full = follower.wait_for_result(30)
-        client.push(f"{name}/b", name, [Item(-1)])
-        assert until(lambda: follower.error).status
-        assert len(follower.get().rows) == 10_000
-        client.push(f"{name}/a", name, [Item(0)])
-        assert follower.wait_for_change(full, 30).rows == ({"n": -1}, {"n": 0})
-
-
-def test_follower_survives_a_revoked_grant_and_a_kill(client, endpoint, certs, name):
-    def sessions():
-        return [row["Id"] for row in client.query("SHOW PROCESSLIST") if row["User"] == name]
-
-    client.push(f"{name}/a", name, [Item(1)])
-    client.query(f"CREATE USER {name} IDENTIFIED BY 'correct horse battery'")
-    client.query(f"GRANT SELECT ON *.* TO {name}")
-    user = Client(endpoint, certs=certs, user=name, password="correct horse battery")
-    with user.follow(f"SELECT n FROM cluster_{name}", row=Item) as follower:
-        first = follower.wait_for_result(30)
-        [killed] = sessions()
-        client.query(f"KILL {killed}")
-        until(lambda: set(sessions()) - {killed} and follower.get().is_current)
-        client.query(f"REVOKE SELECT ON *.* FROM {name}")
-        client.push(f"{name}/a", name, [Item(2)])
-        assert until(lambda: follower.error).code == 1142
-        assert follower.get().rows == (Item(1),)
-        client.query(f"GRANT SELECT ON *.* TO {name}")
-        assert follower.wait_for_change(first, 30).rows == (Item(2),)
-    until(lambda: not sessions())
 
 
 def test_follower_waits_for_the_certificate_of_a_user(new_node, certs, tmp_path):

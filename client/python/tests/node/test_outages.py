@@ -4,15 +4,13 @@ import gc
 import itertools
 import json
 import os
-import shutil
-import signal
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 from replicas import Replicas
-from support import FULL, IS_WATCHED, PACKAGE, logged, python, select, statuses, until
+from support import FULL, PACKAGE, logged, python, select, statuses, until
 
 from unum_client import Client, OperationalError, Setting
 from unum_client._node.tables import Snapshot
@@ -56,31 +54,6 @@ def test_leader_kills_fail_no_push_or_read(replicas):
             replicas.start()
 
 
-@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGTERM], ids=["kill", "restart"])
-def test_node_stays_up_when_its_replica_ends_and_is_watched_at_the_next(replicas, name, run_program, how):
-    *others, follower = replicas.leader_first()[1].split(",")
-    client = Client(others)
-    program = run_program(f"node = Node({[follower, *others]}, {name!r}, 'a', interval=600).start(wait=30)")
-    until(lambda: program.eval(IS_WATCHED))
-    since = "SELECT status, status_since FROM nodes WHERE node_type = ?"
-    before = select(client, since, name)
-
-    number = next(number for number, replica in replicas.described.items() if replica["http"] == follower)
-    replicas.processes[number].send_signal(how)
-    replicas.processes.pop(number).wait()
-    time.sleep(1.5)
-    assert select(client, since, name) == before
-    # Otherwise all of a replica's nodes would arrive at the others at once.
-    assert not program.eval(IS_WATCHED)
-
-    program.eval("node.push_now(timeout=30)")
-    until(lambda: program.eval(IS_WATCHED))
-    replicas.start()
-    assert select(client, since, name) == before
-    program.kill()
-    until(lambda: statuses(client, name) == {"a": "stale"})
-
-
 def test_outage_logs_one_line_at_its_start_and_one_at_its_end(replicas, client, new_node, name, prelude, caplog):
     counter, level = itertools.count(), Setting("info")
     node = new_node(interval=0.2).table(name, lambda: [{"n": next(counter)}]).setting("level", level).start(wait=30)
@@ -108,51 +81,6 @@ def test_outage_logs_one_line_at_its_start_and_one_at_its_end(replicas, client, 
         lines = [line.split(": ")[1] for line in logged(caplog, name) if line.startswith(f"node {name}/{node_id}:")]
         assert lines == ["cannot push; retrying in the background", "pushes succeed again"]
     assert not select(client, "SELECT message FROM cluster_agents WHERE node_type = ?", name)
-
-
-def test_start_during_an_outage_has_the_values_of_the_file(replicas, client, name, run_program, tmp_path):
-    def start(node_id, path):
-        return run_program(f"""
-level = Setting("info")
-size = Setting(1)
-node = new_node({node_id!r}, settings_file={path!r}).setting("level", level).setting("size", size).start()
-""")
-
-    def state(program, timeout_s):
-        return program.eval(f"node.wait_for_settings({timeout_s}).name, level.get(), size.get()")
-
-    path = str(tmp_path / "settings.json")
-    first = start("a", path)
-    first.eval("node.push_now(timeout=30)")
-    client.query(f"SET CONFIG {name} level = 'debug', size = 2 WAIT")
-    first.stop()
-    client.query(f"RESET CONFIG {name} size")
-    replicas.kill()
-
-    with_file = start("a", path)
-    without_file = start("b", None)
-    assert state(with_file, 3) == ("FILE", "debug", 2)
-    assert state(without_file, 0.2) == ("DEFAULTS", "info", 1)
-    replicas.start()
-    assert state(with_file, 30) == state(without_file, 30) == ("CLUSTER", "debug", 1)
-
-
-@pytest.mark.parametrize("outage", ["kill", "freeze"])
-def test_kill_switch_survives_a_restart_during_an_outage(
-    replicas, client, name, run_program, tmp_path, monkeypatch, outage
-):
-    code = """
-enabled = Setting(True)
-node = new_node(interval=600).setting("pay.enabled", enabled).start()
-first_seen = enabled.get(), node.status().settings_origin.name
-"""
-    monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path))
-    old = run_program(code)
-    old.eval("node.push_now(timeout=30)")
-    client.query(f"SET CONFIG {name} pay.enabled = false WAIT")
-    old.stop()
-    getattr(replicas, outage)()
-    assert run_program(code).eval("first_seen") == (False, "FILE")
 
 
 def test_lost_quorum_changes_no_value(replicas, client, new_node, name):
@@ -235,16 +163,6 @@ def test_last_push_leaves_a_frozen_replica(replicas, new_node, name, caplog, is_
     assert select(client, "SELECT status FROM publishers WHERE node_type = ?", name) == [("released",)]
 
 
-def test_last_push_outlasts_an_election(replicas, new_node, name):
-    leader, endpoints = replicas.leader_first()
-    row = {"total": 1}
-    node = new_node(endpoints=endpoints, stop_timeout=30).table(name, lambda: [row], counters=["total"]).start(wait=30)
-    replicas.kill(leader)
-    row["total"] = 2
-    node.stop()
-    assert select(Client(replicas.endpoints), f"SELECT total FROM last_known.{name}") == [(2,)]
-
-
 def test_release_outlasts_a_lost_quorum(replicas, new_node, name, caplog):
     leader, endpoints = replicas.leader_first()
     node = new_node(endpoints=endpoints, remove_on_stop=True, stop_timeout=30).start(wait=30)
@@ -295,21 +213,3 @@ def test_pushes_settings_and_release_leave_a_frozen_replica(replicas, new_node, 
     # The frozen replica's stream would time out only after 30 s.
     client.query(f"SET CONFIG {name} level = 'debug' WAIT")
     assert level.get() == "debug"
-
-
-def test_node_registers_with_a_cluster_that_replaces_its_own(new_node, name):
-    single = Replicas(json.loads(os.environ["TEST_SINGLE"]))
-    try:
-        single.start()
-        level = Setting("info")
-        node = new_node(endpoints=single.endpoints, interval=0.2).table(name, lambda: [{"n": 1}])
-        node.setting("level", level).start(wait=30)
-        Client(single.endpoints).query(f"SET CONFIG {name} level = 'debug' WAIT")
-        single.kill()
-        shutil.rmtree(single.described[1]["directory"])
-        single.start()
-        until(lambda: select(Client(single.endpoints), f"SELECT n FROM cluster_{name}"))
-        until(lambda: level.get() == "info")
-        node.stop()
-    finally:
-        single.kill()

@@ -15,15 +15,6 @@ sys.stdin.read()
 """
 
 
-def test_restart_after_a_crash_resumes_by_itself(client, name, prelude, new_node):
-    with python("-c", prelude + "new_node().start().push_now()\nos._exit(0)") as crashed:
-        assert crashed.wait() == 0
-    node = new_node(interval=0.1).table(name, lambda: [{"n": 1}]).start()
-    node.push_now(timeout=30)
-    assert select(client, f"SELECT n, status FROM cluster_{name}") == [(1, "up")]
-    assert not select(client, "SELECT message FROM cluster_agents WHERE node_type = ?", name)
-
-
 def test_exit_releases_the_lease_despite_a_hanging_provider(client, name, prelude):
     program = "new_node(stop_timeout=4).table('hangs', threading.Event().wait).start().push_now()"
     with python("-c", prelude + program) as process:

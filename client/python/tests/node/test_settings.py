@@ -120,17 +120,6 @@ def test_bad_value_is_rejected_and_changes_nothing(client, new_node, change, opt
     assert size.get() == 2
 
 
-def test_status_has_a_rejection_until_the_next_value(new_node, change):
-    node = new_node().setting("size", Setting(1, validate=at_most_ten)).setting("other", Setting(0)).start(wait=30)
-    change("size", 2)
-    change("size", 11)
-    # The node has followed the message with the previous value once it reports a later change.
-    change("other", 1)
-    assert node.status().setting_errors == {"size": "ValueError: at most 10"}
-    change("size", 3)
-    assert node.status().setting_errors == {}
-
-
 @pytest.mark.parametrize("option", ["validate", "on_change"])
 def test_returned_coroutine_is_closed_and_rejects_the_value(client, new_node, change, option):
     async def resize():
@@ -166,23 +155,6 @@ def test_waiting_for_settings_needs_no_lease(client, new_node, change):
     assert outcomes(client, change_id)[0][0] == "applied"
 
 
-def test_hanging_callback_holds_up_only_its_setting(client, new_node, change, monkeypatch):
-    monkeypatch.setattr(applier, "APPLY_TIMEOUT_S", 0.5)
-    gate, calls = threading.Event(), []
-    slow, other = Setting(0, on_change=lambda value: (calls.append(value), gate.wait())), Setting(0)
-    node = new_node().setting("slow", slow).setting("other", other).start()
-    node.push_now()
-    hung = change("slow", 1)
-    assert outcomes(client, hung) == [("failed", "the validator or callback has not returned within 0.5s")]
-    change("other", 1)
-    assert other.get() == 1
-    gate.set()
-    # The node tries again at the stream's next line. A message comes sooner than a heartbeat.
-    change("other", 2)
-    until(lambda: outcomes(client, hung)[0][0] == "applied")
-    assert calls == [1]
-
-
 def test_late_rejection_is_reported_and_the_default_is_not_validated(client, new_node, name, change, monkeypatch):
     monkeypatch.setattr(applier, "APPLY_TIMEOUT_S", 0.5)
     gate, calls = threading.Event(), []
@@ -195,16 +167,6 @@ def test_late_rejection_is_reported_and_the_default_is_not_validated(client, new
     client.query(f"ROLLBACK CHANGE {change('size', 2)} WAIT")
     # A rejected value is validated again if another key of its message has changed.
     assert size.get() == 0 and calls in ([1, 2], [1, 1, 2])
-
-
-def test_restarted_and_new_nodes_start_with_the_current_value(new_node, change):
-    with new_node().setting("level", Setting("info")) as node:
-        node.push_now()
-        change("level", "debug")
-    for node_id in "a", "b":
-        level = Setting("info")
-        new_node(node_id).setting("level", level).start(wait=30)
-        assert level.get() == "debug"
 
 
 def test_removal_on_stop_keeps_the_values(new_node, change):

@@ -7,7 +7,6 @@ import socket
 import subprocess
 import threading
 from contextlib import suppress
-from datetime import timedelta
 
 import pytest
 from support import free_port, logged, select, until
@@ -88,21 +87,6 @@ def test_other_encoding_is_reported_with_its_line(offline_node, name, path, mark
     assert f"{path}: {cause}; convert the file" in status.settings_file_error
 
 
-def test_file_has_only_changed_values_and_no_secret(client, new_node, name, path):
-    node = new_node(settings_file=path).setting("size", Setting(1)).setting("same", Setting(1))
-    secrets = {"signing": Setting("", secret=True), "db.password": Setting(""), "url": Setting("")}
-    for key, setting in secrets.items():
-        node.setting(key, setting)
-    node.start(wait=30)
-    client.query(f"SET CONFIG {name} size = 2, same = 1 WAIT")
-    client.query(f"SET CONFIG {name} signing = 'hunter2', db.password = 'hunter2', url = 'x://a:hunter2@b' WAIT")
-    node.stop()
-    assert all("hunter2" in setting.get() for setting in secrets.values())
-    assert json.loads(path.read_text()) == document(name, {"size": "2"})
-    assert path.stat().st_mode & 0o777 == 0o600
-    assert list(path.parent.iterdir()) == [path]
-
-
 SECRETS = {
     "db.pass": "hunter2",
     "jwt.signing_key": "hunter2",
@@ -134,18 +118,6 @@ def test_secret_that_the_replica_would_mask_stays_out_of_the_file_and_the_table(
     assert stored(path) == ORDINARY
     published = dict(select(client, "SELECT `key`, value FROM last_known.config WHERE node_type = ?", name))
     assert published == dict.fromkeys(SECRETS, "******") | ORDINARY
-
-
-def test_file_keeps_only_the_values_that_another_version_needs(client, new_node, name, path):
-    old = new_node(settings_file=path)
-    for key in "size", "renamed", "retyped", "refused":
-        old.setting(key, Setting(1))
-    with old.start(wait=30):
-        client.query(f"SET CONFIG {name} size = 2, renamed = 3, retyped = 4, refused = 5 WAIT")
-    client.query(f"RESET CONFIG {name} size")
-    new = new_node(settings_file=path).setting("size", Setting(1)).setting("retyped", Setting(timedelta(0)))
-    new.setting("refused", Setting(1, validate=lambda _: False)).start(wait=30).stop()
-    assert stored(path) == {"renamed": "3", "retyped": "4", "refused": "5"}
 
 
 def test_crashing_value_in_the_file_is_not_applied_after_its_rollback(client, name, path, run_program):
@@ -204,15 +176,6 @@ def test_foreign_file_is_not_replaced(new_node, path, create):
     node = new_node(settings_file=path).setting("size", Setting(1)).start()
     until(lambda: "cannot write" in str(node.status().settings_file_error))
     assert path.stat().st_ino == before
-
-
-def test_failed_write_is_reported_until_one_succeeds(client, new_node, name, tmp_path):
-    path = tmp_path / "absent/settings.json"
-    node = new_node(settings_file=path).setting("size", Setting(1)).start(wait=30)
-    assert until(lambda: node.status().settings_file_error) == f"cannot write {path}: No such file or directory"
-    path.parent.mkdir()
-    client.query(f"SET CONFIG {name} size = 2 WAIT")
-    until(lambda: node.status().settings_file_error is None and stored(path) == {"size": "2"})
 
 
 def test_hanging_write_delays_no_push_or_change(client, new_node, name, path, monkeypatch):

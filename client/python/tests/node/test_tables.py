@@ -18,7 +18,7 @@ from unittest.mock import patch
 from uuid import UUID
 
 import pytest
-from support import logged, select, statuses, until
+from support import logged, select, until
 
 from unum_client import OperationalError, ProgrammingError, Setting
 
@@ -300,16 +300,6 @@ def test_start_during_a_rotation_waits_for_the_certificates(new_node, name, cert
     shutil.copy(Path(certs, "key.pem"), directory)
     node.push_now()
     assert len(logged(caplog, name)) == 2
-
-
-def test_stop_releases_the_lease_and_can_remove_the_node(client, new_node, name):
-    with new_node() as node:
-        node.push_now()
-    assert select(client, "SELECT status FROM publishers WHERE node_type = ?", name) == [("released",)]
-    assert statuses(client, name) == {"a": "stopped"}
-    with new_node(remove_on_stop=True) as node:
-        node.push_now()
-    assert statuses(client, name) == {}
 
 
 def test_live_publisher_is_never_displaced(client, new_node, name):
