@@ -95,7 +95,7 @@ func (t *followTask[R]) next(ctx context.Context, live *liveQuery, outage *pacin
 }
 
 func (t *followTask[R]) publish(live *liveQuery, batch *wire.FollowReply) {
-	result := describeBatch[R](batch)
+	result := describeBatch[R](live, batch)
 	if changesRows(batch) {
 		var decoded *Result[R]
 		if decoded, t.decodeErr = resultOf[R](live, batch); t.decodeErr == nil {

@@ -16,6 +16,7 @@ const (
 //
 // It never gives up: during an outage, or while the query fails, it keeps its last rows and reports the cause.
 type Follower[R any] struct {
+	node *Node
 	// Asks for a new stream, which starts with a read barrier.
 	confirmation signal
 
@@ -31,7 +32,7 @@ type Follower[R any] struct {
 // Follow keeps the result of a SELECT current, until ctx ends or the node is closed. It returns at once.
 // The arguments and R are as for Query. With authentication, the node needs a user who may read the tables.
 func Follow[R any](ctx context.Context, node *Node, sql string, args ...any) *Follower[R] {
-	follower := &Follower[R]{confirmation: newSignal(), updated: make(chan struct{})}
+	follower := &Follower[R]{node: node, confirmation: newSignal(), updated: make(chan struct{})}
 	request, err := newQueryRequest(sql, args, requestTimeout)
 	if err == nil && node.ctx.Err() != nil {
 		err = closedError()
@@ -41,8 +42,7 @@ func Follow[R any](ctx context.Context, node *Node, sql string, args ...any) *Fo
 		return follower
 	}
 
-	// Decoding runs the program's code.
-	node.calls.start(func() {
+	node.tasks.start(func() {
 		defer follower.end(errorf(CodeClosed, "the follower has ended, with its context or its node"))
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -90,7 +90,7 @@ func (f *Follower[R]) waitUntil(ctx context.Context, revision uint64, isAwaited 
 	defer timer.Stop()
 	for {
 		state := f.state()
-		isBehind := state.result != nil && state.result.Revision < revision
+		isBehind := state.result != nil && !f.includes(state.result, revision)
 		if state.result != nil && !isBehind && isAwaited(state.result) {
 			return state.result, nil
 		}
@@ -117,6 +117,12 @@ func (f *Follower[R]) waitUntil(ctx context.Context, revision uint64, isAwaited 
 			return nil, interrupted(ctx, state.err)
 		}
 	}
+}
+
+// includes takes the revision for one of the node's cluster. After a restore, the result may still be the old cluster's.
+func (f *Follower[R]) includes(result *Result[R], revision uint64) bool {
+	cluster := f.node.cursor.Cluster()
+	return revision == 0 || (result.Revision >= revision && (cluster == "" || cluster == result.cluster))
 }
 
 type followerState[R any] struct {

@@ -23,7 +23,7 @@ const (
 
 	// These keep a row within the catalog's limit, whatever the values.
 	histogramLabelsMax = 32
-	labelValueBytesMax = 1024
+	labelValueBytesMax = 256
 
 	// No valid UTF-8 has this byte.
 	labelSeparator = 0xff

@@ -43,9 +43,9 @@ type Node struct {
 	// Ends when Close is called.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// The SDK's own goroutines, which end promptly.
+	// The SDK's own goroutines, for which Close waits.
 	tasks tasks
-	// The goroutines that run the program's code or use the file system, and so can hang.
+	// The calls that the node may have given up on, such as those of providers and callbacks.
 	calls tasks
 
 	close func() error
@@ -115,10 +115,10 @@ func newNode(config Config, parts []Part) (*Node, error) {
 	node.pool = transport.NewPool(options)
 	node.cursor = node.pool.NewCursor(crc32.ChecksumIEEE([]byte(config.Type + "/" + config.ID)))
 	if options.Certs != nil {
-		node.calls.start(func() { node.keepReloading(options.Certs) })
+		node.tasks.start(func() { node.keepReloading(options.Certs) })
 	}
 	if node.settings.file != nil {
-		node.calls.start(node.settings.keepSaving)
+		node.tasks.start(node.settings.keepSaving)
 	}
 	return node, nil
 }

@@ -33,6 +33,8 @@ type Result[R any] struct {
 
 	// Increases with each change of a follower's rows.
 	version uint64
+	// The ID of the cluster to which the revision belongs.
+	cluster string
 }
 
 // Warning states a fact about a result, for example that a node is down.
@@ -104,7 +106,7 @@ func newQueryRequest(sql string, args []any, timeout time.Duration) (*wire.Query
 
 // resultOf decodes the rows that a live query has after a batch.
 func resultOf[R any](live *liveQuery, batch *wire.FollowReply) (*Result[R], error) {
-	result := describeBatch[R](batch)
+	result := describeBatch[R](live, batch)
 	err := guard("unmarshaling of a field", func() (err error) {
 		result.Rows, err = rows.Decode[R](live.copy.columns, live.copy.rows)
 		return err
@@ -116,13 +118,14 @@ func resultOf[R any](live *liveQuery, batch *wire.FollowReply) (*Result[R], erro
 }
 
 // describeBatch returns a result without rows.
-func describeBatch[R any](reply *wire.FollowReply) *Result[R] {
+func describeBatch[R any](live *liveQuery, reply *wire.FollowReply) *Result[R] {
 	header := reply.Batch.Header
 	result := &Result[R]{
 		Revision:    header.Revision,
 		ConfirmedAt: time.Now().Add(-time.Duration(reply.Batch.AgeMs) * time.Millisecond),
 		NodesUp:     int(header.NodesUp),
 		NodesTotal:  int(header.NodesTotal),
+		cluster:     live.cursor.Cluster(),
 	}
 	for _, warning := range reply.Diagnostics {
 		result.Warnings = append(result.Warnings,

@@ -21,12 +21,6 @@ const (
 
 	// How long a starting node waits for the cluster before it uses its settings file.
 	fileDelay = time.Second
-
-	// How long a closing node waits for a cluster that has not been answering.
-	lastAttemptTimeout = 250 * time.Millisecond
-	// The share of the close timeout in which the lease must be released, and the last push's share of that.
-	releaseShare  = 0.9
-	lastPushShare = 0.7
 )
 
 // runner holds the lease, pushes on schedule, and releases the lease when the node closes. It runs none of the
@@ -139,10 +133,7 @@ func (r *runner) pushRound(isUrgent bool) (revision uint64, err error) {
 	}
 
 	if hasCode(err, CodeOtherCluster) {
-		// Epochs, revisions and change IDs start again, and the old cluster's members are not the new one's.
-		r.dropLease()
-		r.cursor.Unpin()
-		r.pool.ForgetDiscovered()
+		r.forgetCluster()
 	}
 	if err != nil {
 		return 0, err
@@ -213,6 +204,13 @@ func (r *runner) dropLease() {
 	r.settings.forgetLoad()
 }
 
+// forgetCluster follows a restore. Epochs, revisions and change IDs start again, and the members may be others.
+func (r *runner) forgetCluster() {
+	r.dropLease()
+	r.cursor.Unpin()
+	r.pool.ForgetDiscovered()
+}
+
 // pushTables collects and pushes all tables, and records a success in the status.
 func (r *runner) pushTables(ctx context.Context, providerTimeout time.Duration, isUrgent, isLast bool) (uint64, error) {
 	tables, failures := r.collect(ctx, providerTimeout)
@@ -255,72 +253,4 @@ func (r *runner) pushTables(ctx context.Context, providerTimeout time.Duration, 
 		}
 	}
 	return revision, nil
-}
-
-// depart pushes the final counters, and releases the lease.
-func (r *runner) depart() (err error) {
-	limit := pacing.Scale(r.config.CloseTimeout, releaseShare)
-	if isOutage(r.status.get().Err) {
-		limit = min(limit, lastAttemptTimeout)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	// The pause of an earlier failure must not use up the time.
-	r.backoff = pacing.Interactive()
-
-	hasCounters := slices.ContainsFunc(r.tables, func(table *tableSource) bool { return len(table.declaration.counters) > 0 })
-	if hasCounters {
-		if cause := r.pushLast(ctx, pacing.Scale(limit, lastPushShare)); cause != nil {
-			const effect = "the last push failed, so the counts since the previous one are lost"
-			r.config.Logger.Warn(effect, "error", cause)
-			err = errorf(asError(cause).Code, "%s: %v", effect, cause)
-		}
-	}
-
-	if r.mayHoldLease {
-		// The same instance gets the lease again at once, and so learns the epoch to release.
-		brief, cancel := context.WithTimeout(ctx, lastAttemptTimeout)
-		defer cancel()
-		if cause := r.register(brief); cause != nil {
-			r.config.Logger.Debug("closing without a lease", "error", cause)
-		}
-	}
-	if r.lease == nil {
-		return err
-	}
-	if cause := r.release(ctx, r.lease); cause != nil {
-		const effect = "closing without releasing the lease; it ends after the node's TTL"
-		r.config.Logger.Warn(effect, "error", cause)
-		if err == nil {
-			err = errorf(asError(cause).Code, "%s: %v", effect, cause)
-		}
-	}
-	return err
-}
-
-// pushLast gives the providers half of its time.
-func (r *runner) pushLast(ctx context.Context, limit time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	if r.lease == nil {
-		if err := r.register(ctx); err != nil {
-			return err
-		}
-	}
-
-	timeout := min(providerTimeout(r.config.Interval), limit/2)
-	earlierCalls, cancel := context.WithTimeout(ctx, timeout/2)
-	defer cancel()
-	r.awaitProviders(earlierCalls)
-	if _, err := r.pushTables(ctx, timeout, true, true); err != nil {
-		return err
-	}
-
-	failures := r.status.get().TableErrors
-	for _, table := range r.tables {
-		if err := failures[table.schema.Name]; err != nil && len(table.declaration.counters) > 0 {
-			return errorf(CodeInvalidRequest, "table %s: %v", table.schema.Name, err)
-		}
-	}
-	return nil
 }

@@ -142,7 +142,8 @@ func (c *Cursor) confirm(conn *Conn, cluster string, took time.Duration) {
 	}
 }
 
-func (c *Cursor) pinnedCluster() string {
+// Cluster returns the ID of the pinned cluster, or "".
+func (c *Cursor) Cluster() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.cluster

@@ -30,7 +30,7 @@ type Attempt struct {
 // Attempt prepares a single try, for a caller that fails over by its own rules.
 func (c *Cursor) Attempt(conn *Conn, timeout time.Duration) *Attempt {
 	deadline := time.Now().Add(timeout)
-	return &Attempt{Conn: conn, Deadline: deadline, CallDeadline: deadline, pinned: c.pinnedCluster()}
+	return &Attempt{Conn: conn, Deadline: deadline, CallDeadline: deadline, pinned: c.Cluster()}
 }
 
 // LocalAddress connects, and returns the address of the socket.
