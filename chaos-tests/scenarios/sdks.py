@@ -1,0 +1,21 @@
+"""The SDKs that have a driver."""
+
+import sys
+from typing import Literal, NamedTuple
+
+
+class Sdk(NamedTuple):
+    """The commands run in `drivers/`. They can contain `{binaries}`, and `{scratch}` for a temporary directory."""
+
+    port: Literal["grpc", "http"]
+    # It must be the driver's own process, because scenarios kill and pause it.
+    command: list[str]
+    # Runs once, before the first scenario.
+    build: list[str] | None = None
+
+
+SDKS = {
+    "go": Sdk("grpc", ["env", "GORACE=halt_on_error=1 atexit_sleep_ms=0", "{scratch}/go"], ["go/build.sh", "{scratch}/go"]),
+    "python": Sdk("http", [sys.executable, "-B", "python.py"]),
+    "rust": Sdk("grpc", ["{binaries}/examples/scenario_driver"]),
+}
