@@ -62,13 +62,16 @@ class Applier:
         # Most settings keep their default, and never need a thread.
         if text is None and not self.is_busy(key) and setting.get() == setting._default:
             return Outcome(APPLIED)
+        late = Outcome(FAILED, f"the validator or callback has not returned within {APPLY_TIMEOUT_S:g}s")
         if call is None or late_text != text:
+            if self.is_busy(key):
+                return late
             call = self._runners[key].submit(lambda: setting._apply(key, text))
         try:
             error = call.exception(APPLY_TIMEOUT_S)
         except TimeoutError:
             self._late[key] = (text, call)
-            return Outcome(FAILED, f"the validator or callback has not returned within {APPLY_TIMEOUT_S:g}s")
+            return late
         if error:
             return Outcome(FAILED, describe(error))
         reason = call.result()
