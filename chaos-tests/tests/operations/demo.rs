@@ -4,9 +4,24 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context;
-use unum_chaos_tests::harness::cluster::{Process, binary, signal, until, until_in};
+use unum_chaos_tests::harness::cluster::{Process, binary, ports, run, signal, until, until_in};
 use unum_chaos_tests::harness::http::Http;
 use unum_client::Client;
+
+#[tokio::test]
+#[ignore = "area tier"]
+async fn demo_listens_on_the_chosen_ports() -> anyhow::Result<()> {
+    let (first, temporary) = (ports::free_in_a_row(6)?, tempfile::tempdir()?);
+    let arguments = ["demo", "--first-port", &first.to_string(), "-e", "SELECT SLEEP(20)"].map(str::to_owned);
+    let demo = Process::spawn(&binary("unumd")?, &arguments, &temporary.path().join("log"))?;
+    let console = Http::new(&format!("127.0.0.1:{}", first + 5));
+    until("the last console answers", async || console.status("SELECT 1").ok().filter(|status| *status == 200)).await?;
+
+    let endpoint = format!("--endpoints=127.0.0.1:{first}");
+    let help = run(&binary("unum")?, &["sql", &endpoint], "\\h totals_by\n")?;
+    assert!(help.stdout.starts_with("totals_by_version('table', from, to"), "{help:?}");
+    demo.terminate(Duration::from_secs(30)).map(drop)
+}
 
 #[test]
 #[ignore = "gate tier"]

@@ -16,7 +16,7 @@ pub(crate) async fn statements(client: &Client, topic: &str) -> Result<String, E
         if let Some(example) = row.get::<Option<String>>("example")? {
             text.push_str(&format!("\n  Example: {example};"));
         }
-        if row.get::<String>("spellings")?.split(',').any(|spelling| spelling.starts_with(&topic)) {
+        if row.get::<String>("spellings")?.split(',').any(|spelling| spelling.to_uppercase().starts_with(&topic)) {
             starting.push(text);
         } else if text.to_uppercase().contains(&topic) {
             mentioning.push(text);

@@ -154,7 +154,9 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
     tokio::spawn(telemetry::keep_up(metrics.clone()));
     let telemetry = Telemetry { metrics, log };
     match cli.command {
-        Command::Demo(args) => demo::run(args.scenario, &args.execute, args.format, telemetry, program).await,
+        Command::Demo(args) => {
+            demo::run(args.scenario, args.first_port, &args.execute, args.format, telemetry, program).await
+        }
         Command::Check(args) => {
             let report = check::run(&args.data_dir, args.key_file.as_deref()).await?;
             writeln!(std::io::stdout(), "{report}")?;

@@ -235,4 +235,8 @@ pub(super) struct DemoArgs {
     /// terminal, the demo runs until it receives a signal.
     #[arg(long, value_enum)]
     pub(super) scenario: Option<demo::Scenario>,
+    /// First of six consecutive ports: for each replica, that of its clients and that of its console. Default: any
+    /// free ports.
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65530))]
+    pub(super) first_port: Option<u16>,
 }

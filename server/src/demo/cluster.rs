@@ -1,4 +1,4 @@
-//! The demo's replicas, on automatically chosen loopback ports and in a temporary directory.
+//! The demo's replicas, on loopback ports and in a temporary directory.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,12 +28,18 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub(super) async fn start(telemetry: Telemetry, program: &Program) -> anyhow::Result<Self> {
+    pub(super) async fn start(
+        first_port: Option<u16>,
+        telemetry: Telemetry,
+        program: &Program,
+    ) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("unum-demo-").tempdir();
         let dir = dir.context("cannot create a temporary directory")?;
         let mut listeners = BTreeMap::new();
-        for id in (1..=REPLICAS).map(ReplicaId::from) {
-            listeners.insert(id, Listeners::bind(ANY_PORT, ANY_PORT, Some(ANY_PORT), ANY_PORT).await?);
+        let address = |offset: u16| SocketAddr::new(ANY_PORT.ip(), first_port.map_or(0, |first| first + offset));
+        for (id, offset) in (1..=REPLICAS).map(ReplicaId::from).zip((0..).step_by(2)) {
+            listeners
+                .insert(id, Listeners::bind(address(offset), ANY_PORT, Some(ANY_PORT), address(offset + 1)).await?);
         }
         let founders = listeners.iter().map(|(id, bound)| (*id, bound.peer_addr().to_string())).collect();
         let mut cluster = Self {

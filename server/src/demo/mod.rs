@@ -51,6 +51,7 @@ pub(crate) enum Scenario {
 /// until a signal arrives.
 pub(crate) async fn run(
     scenario: Option<Scenario>,
+    first_port: Option<u16>,
     statements: &[String],
     format: Format,
     telemetry: Telemetry,
@@ -60,7 +61,7 @@ pub(crate) async fn run(
     // Install the signal handlers before creating the data directory, so that a signal cannot leave the directory
     // behind. At the prompt, Ctrl-C only cancels a query.
     let stop = if prompt { signal::stop_but_interrupt().boxed() } else { signal::stop().boxed() };
-    let mut cluster = Cluster::start(telemetry, program).await?;
+    let mut cluster = Cluster::start(first_port, telemetry, program).await?;
     let endpoints = cluster.endpoints();
     let client = Client::connect(&endpoints).await?;
     let node = self::program::start(&endpoints)?;

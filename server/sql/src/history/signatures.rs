@@ -1,6 +1,7 @@
 //! The names and arguments of the table functions.
 
 use crate::Error;
+use crate::statement::heads::Topic;
 
 /// Each function's name, the argument counts that it accepts, its usage and its purpose.
 #[rustfmt::skip]
@@ -29,6 +30,15 @@ pub(crate) fn exists(name: &str) -> bool {
 /// The name and usage of each function.
 pub(crate) fn usages() -> impl Iterator<Item = (&'static str, &'static str)> {
     SIGNATURES.into_iter().map(|(name, _, usage, _)| (name, usage))
+}
+
+/// The help for each function.
+pub(crate) fn topics() -> impl Iterator<Item = Topic> {
+    SIGNATURES.into_iter().map(|(name, _, usage, purpose)| {
+        let range = if usage.contains("from, to") { RANGE } else { "" };
+        let description = format!("A table function that {purpose}{range}.");
+        Topic { name, spellings: vec![name], syntax: usage.to_owned(), description, example: None }
+    })
 }
 
 /// A function's usage and purpose, and the meaning of its arguments.

@@ -1,8 +1,9 @@
-//! `information_schema.statement_help`: the syntax of each statement, for the shell's `\h`.
+//! `information_schema.statement_help`: the syntax of each statement and history function, for the shell's `\h`.
 
 use unum_dialect::syntax::names::INFORMATION_SCHEMA;
 use unum_proto::typed_rows;
 
+use crate::history::signatures;
 use crate::statement::heads::{self, Topic};
 use crate::tables::read_context::{Reads, SystemTable};
 
@@ -19,8 +20,8 @@ typed_rows! {
 pub(super) static TABLE: SystemTable = SystemTable {
     schema: INFORMATION_SCHEMA,
     name: "statement_help",
-    comment: "Syntax of the supported statements",
+    comment: "Syntax of the supported statements and history functions",
     columns: COLUMNS,
     reads: Reads::Nothing,
-    rows: |_| heads::topics().map(|topic| row(&topic)).collect(),
+    rows: |_| heads::topics().chain(signatures::topics()).map(|topic| row(&topic)).collect(),
 };
