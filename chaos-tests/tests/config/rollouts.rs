@@ -56,7 +56,8 @@ async fn failed_and_untested_rollouts_exit_with_1_and_need_force_to_continue() -
         assert!(done.code == Some(code) && output.contains(part), "{args:?}: {:?}: {output}", done.code);
         anyhow::Ok(())
     };
-    let set = |rest: &str, code, part| exits(&["sql", "-e", &format!("SET CONFIG app mode = {rest}")], code, part);
+    let set =
+        |rest: &str, code, part: &str| exits(&["sql", "-e", &format!("SET CONFIG app mode = {rest}")], code, part);
     let latest = async || first::<u64>(&client, "SELECT MAX(id) AS id FROM config_changes", "id").await;
 
     set("invalid CANARY 1 WAIT 1m", 1, "did not succeed")?;
@@ -65,11 +66,13 @@ async fn failed_and_untested_rollouts_exit_with_1_and_need_force_to_continue() -
     exits(&["sql", "-e", &format!("RESUME CHANGE {id} FORCE WAIT")], 1, "2 of 2 settings")?;
 
     set("a ROLLOUT 1, 100% DRY RUN", 0, "stage 2: app/n2")?;
+    set("a ROLLOUT 1, 100% DRY RUN", 0, "will stop as untested")?;
     set("a ROLLOUT 1, 100% GUARD absent", 1, "not an enabled rule")?;
     set("invalid ROLLOUT 1, 100% WAIT", 1, "rolled back: app/n1: mode was rejected")?;
     until_rows(&client, "SELECT 1 FROM inspection.findings WHERE item LIKE 'rollback of%' AND state = 'firing'", 1)
         .await?;
     set("static ROLLOUT 1, 100% WAIT", 1, "untested: app/n1: mode takes effect only after a restart")?;
+    set("b", 1, &format!("wait for it or run ROLLBACK CHANGE {}", latest().await?))?;
     exits(&["sql", "-e", &format!("CANCEL CHANGE {}", latest().await?)], 0, "keep the new value")?;
 
     set("a ROLLOUT 100% BAKE 1s WAIT", 1, "untested: there are no workload counters")?;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use unum_catalog::settings::rollout::reason_of;
-use unum_catalog::settings::{Phase, Setting, Target, TargetState};
+use unum_catalog::settings::rollout::{is_active, reason_of};
+use unum_catalog::settings::{Kind, Phase, Setting, Target, TargetState};
 use unum_catalog::tables::pushed_rows::rows;
 use unum_catalog::{NodeStatus, State};
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome, Diagnostic, DiagnosticCode, ValueRef};
@@ -17,7 +17,7 @@ use unum_sql::tables::rollouts::{EXPERIMENT, state_name};
 use unum_sql::tables::unum::config::changes::is_failed;
 
 use crate::error::Error;
-use crate::rollout::{abbreviate_nodes, is_inconclusive};
+use crate::rollout::{abbreviate_nodes, has_workload, is_inconclusive};
 
 const NOTES_MAX: usize = 10;
 
@@ -55,6 +55,24 @@ fn failure(state: &State, change: ChangeId) -> Option<String> {
     Some(format!("{count} of {total} settings of change {change} failed or were rejected ({key} on {node}: {why})"))
 }
 
+/// Corrects the advice in a refusal of `apply`, whose texts are part of the data format.
+pub(super) fn refusal(state: &State, configure: &Configure, why: String) -> String {
+    if let ConfigOperation::Rollback(of) = configure.what {
+        // Rolling back that later change would bring the value back.
+        let is_done = |id: ChangeId| targets(state, id).all(|(_, target)| !is_failed(&target.state));
+        let mut rollbacks = state.config.changes.iter().filter(|(_, change)| change.kind == Kind::Rollback { of });
+        return match rollbacks.find(|(id, change)| change.phase != Phase::Cancelled && is_done(**id)) {
+            Some((id, _)) => format!("change {of} was already rolled back by change {id}"),
+            None => format!("{why}; config_changes shows which changes were applied"),
+        };
+    }
+
+    // Cancelling a rollout would leave its canaries with an untested value.
+    let rollouts = state.rollouts().filter(|(_, rollout)| is_active(rollout));
+    let mut advice = rollouts.filter_map(|(id, _)| Some((id, why.strip_suffix(&format!("CANCEL CHANGE {id}"))?)));
+    advice.next().map_or_else(|| why.clone(), |(id, start)| format!("{start}ROLLBACK CHANGE {id}"))
+}
+
 /// Refuses to resume a change whose canary failed.
 pub(super) fn check_canaries(state: &State, change: ChangeId) -> Result<(), Error> {
     let is_held = state.config.changes.get(&change).is_some_and(|change| change.phase == Phase::Canary);
@@ -73,7 +91,8 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
         let stages = stages.map(|(stage, number)| format!("stage {number}: {}", abbreviate_nodes(&stage.nodes)));
         let restarts = by_node(state, change, |setting, target| needs_restart(state, setting, target));
         let privileges = by_node(state, change, |setting, _| missing_privilege(state, setting));
-        return stages.chain(restarts).chain(privileges).map(Diagnostic::other).collect();
+        let untestable = rollout.and_then(|rollout| untestable(state, change, rollout));
+        return stages.chain(untestable).chain(restarts).chain(privileges).map(Diagnostic::other).collect();
     }
     if configure.options.wait.is_none() {
         return Vec::from_iter(kept_after_cancel(state, configure).map(Diagnostic::other));
@@ -96,6 +115,16 @@ pub(super) fn warnings(state: &State, change: ChangeId, configure: &Configure) -
     let completed = rollout.filter(|rollout| rollout.state() == RolloutState::Completed && !rollout.reason.is_empty());
     notes.extend(completed.map(|rollout| rollout.reason.clone()));
     notes.into_iter().map(Diagnostic::other).collect()
+}
+
+/// A warning if nothing could show the guard that the change is harmful.
+fn untestable(state: &State, change: ChangeId, rollout: &Rollout) -> Option<String> {
+    let is_watched = targets(state, change).any(|(setting, _)| has_workload(state, &setting.node));
+    (!is_watched && rollout.guards.is_empty()).then(|| {
+        "these nodes have no workload counters, so the first stage will stop as untested; add GUARD with a rule, or \
+         give the program's counters roles"
+            .to_owned()
+    })
 }
 
 /// The outcome of `WAIT`. A node that is not up does not fail it, because it gets the value when it returns.

@@ -73,7 +73,8 @@ fn source_in_database<'a>(measure: Measure<'a>, statements: Option<&'a RequestTa
     let of_statement = |name: &str, columns, digest: &str| {
         // Sanitize the digest before embedding it in SQL, because a publisher can put any text into it.
         let prefix: String = digest.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '-').take(16).collect();
-        (format!("{name} of statement {prefix}"), STATEMENTS, columns, format!(" AND digest LIKE '{prefix}%'"))
+        let mark = if prefix.len() < digest.len() { "…" } else { "" };
+        (format!("{name} of statement {prefix}{mark}"), STATEMENTS, columns, format!(" AND digest LIKE '{prefix}%'"))
     };
     let whole = |name: &str, table, columns| (name.to_owned(), table, columns, String::new());
     let counter = |name: String, pattern: &str| (name, STATUS, "name, number", format!(" AND name REGEXP '{pattern}'"));

@@ -10,6 +10,7 @@ use unum_catalog::tables::pushed_rows;
 use unum_proto::model::{CONFIG_TABLE, NodeKey};
 use unum_proto::stored::{Finding, RuleDefinition, RuleStatus, Severity};
 
+use super::notes::abbreviate_nodes;
 use super::observation::{Effect, Observation};
 use super::stage::Stage;
 use super::tables::condition;
@@ -163,13 +164,23 @@ fn coverage(stage: &Stage<'_>, rights: &Rights) -> Vec<Observation> {
             Some(_) => about(Effect::Healthy, name, "was evaluated"),
         });
     }
+
+    let (mut failing, mut unreadable) = (Vec::new(), Vec::new());
     for (name, rule) in rules.all().filter(|(_, rule)| !rule.is_disabled) {
         if rule.sample_id < first_sample && !follows_incidents(rule) {
             observations.push(about(Effect::Undecided, name, "has not run"));
         } else if rule.is_builtin && rule.status() == RuleStatus::Error {
-            observations.push(about(Effect::Caveat, name, "fails"));
+            failing.push(name.to_owned());
         } else if rule.is_builtin && rule.definition.as_ref().is_some_and(|own| !is_visible(&own.reads, rights)) {
-            observations.push(about(Effect::Caveat, name, "is not readable by the author"));
+            unreadable.push(name.to_owned());
+        }
+    }
+
+    // A row for each of these would crowd out the evidence about the nodes.
+    for (names, what) in [(failing, "rules that fail"), (unreadable, "rules that the author may not read")] {
+        if !names.is_empty() {
+            let query = format!("SELECT * FROM inspection.rules WHERE name IN ('{}')", names.join("', '"));
+            observations.push(Effect::Caveat.on("", format!("{what}: {}", abbreviate_nodes(&names)), query));
         }
     }
     observations

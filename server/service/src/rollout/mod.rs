@@ -58,7 +58,7 @@ pub(super) use self::notes::abbreviate_nodes;
 pub(super) use self::plan::stages;
 pub use self::rounds::Rounds;
 use self::stage::Stage;
-pub(super) use self::tables::{CounterTable, TABLES};
+pub(super) use self::tables::{CounterTable, TABLES, has_workload};
 use crate::audit;
 use crate::proposal::try_commit;
 use crate::query::QueryService;

@@ -162,6 +162,11 @@ impl RequestTable {
     }
 }
 
+/// Whether the guard can judge a node without a rule.
+pub(crate) fn has_workload(state: &State, node: &NodeKey) -> bool {
+    !RequestTable::of(state, node).is_empty() || pushed_rows::rows(state, node, STATUS, []).next().is_some()
+}
+
 /// A column that older agents and other publishers may lack.
 pub(super) fn column_or(state: &State, table: &str, name: &str, default: &str) -> String {
     match pushed_rows::table(state, table).and_then(|table| table.schema.position(name)) {
