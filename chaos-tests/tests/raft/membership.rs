@@ -76,6 +76,7 @@ async fn wiped_replica_cannot_rejoin_under_its_old_id() -> anyhow::Result<()> {
     let (code, log) = cluster.wait_until_ended(wiped).await?;
     assert_eq!(code, Some(78), "{log}");
     assert!(log.contains(&format!("replica {wiped} is registered with another data directory")), "{log}");
+    assert!(log.contains(&format!("`unum member replace {wiped} NEW_ID=")), "{log}");
     assert!(log.contains("with --join and an unused id. If most replicas were wiped"), "{log}");
 
     // The remedy in the error message works.
@@ -352,6 +353,7 @@ async fn one_command_replaces_a_dead_replica() -> anyhow::Result<()> {
     let new = format!("4={}", cluster.member(4).peer_addr);
     let replaced = cluster.unum(&["member", "replace", &dead.to_string(), &new])?;
     assert_eq!(replaced.code, Some(0), "{replaced:?}");
+    assert!(replaced.stderr.contains("waiting up to 10m for replica 4"), "{replaced:?}");
     assert!(replaced.stdout.contains(&format!("replica 4 replaced replica {dead} as a voter")), "{replaced:?}");
     assert_eq!(role(&cluster, dead).await, None);
     assert_eq!(role(&cluster, 4).await.as_deref(), Some("follower"));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Subcommand, ValueEnum};
 use unum_sdk::{Address, Change, DiagnosticCode, Error, NodeKey, NodeName, ReplicaId};
 
+use crate::output::note;
 use crate::{Connection, print};
 
 /// The remedy for endpoints that belong to different clusters.
@@ -244,6 +245,11 @@ pub(crate) async fn member(command: MemberCommand) -> Result<(), Error> {
                 return Err(Error::Refused(why));
             }
             print(&client.change(add).await?)?;
+            note(&format!(
+                "waiting up to {} for replica {new} to catch up; it must run with --join. If its peer address is wrong, \
+                 run `unum member update {new} --addr HOST:PORT`",
+                humantime::format_duration(within)
+            ));
             let replace = Change::ReplaceMember { old, new, force };
             print(&client.with_timeout(within).change(replace).await?)
         }

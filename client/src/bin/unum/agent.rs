@@ -58,7 +58,7 @@ struct HostArgs {
     #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
     interval: Duration,
     /// Time without a push after which the node is marked stale. Default: ten intervals, at least 10s.
-    #[arg(long, value_parser = humantime::parse_duration)]
+    #[arg(long, value_parser = crate::identity::parse_ttl)]
     ttl: Option<Duration>,
     /// Number of processes to publish, busiest first. 0 publishes none.
     #[arg(long, default_value_t = PROCESSES_DEFAULT, value_parser = parse_processes)]

@@ -8,6 +8,7 @@ use clap::Args;
 use clap::error::ErrorKind;
 use unum_agent::runtime::lease::{Kind, publisher};
 use unum_agent::setup::{identity_warnings, parse_label};
+use unum_proto::model::limits::TTL_MS_MAX;
 use unum_proto::model::{DescriptionEdit, HostName};
 use unum_sdk::{Client, Error, NodeDescription, NodeKey, Publisher};
 
@@ -106,7 +107,14 @@ impl Identity {
     }
 }
 
-/// A TTL that is too long is refused with the push.
+pub(crate) fn parse_ttl(text: &str) -> Result<Duration, String> {
+    let ttl = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    if ttl > Duration::from_millis(TTL_MS_MAX.into()) {
+        return Err("a TTL can be at most one day; use 1d, with which a node is not expected to push again".into());
+    }
+    Ok(ttl)
+}
+
 pub(crate) fn ttl_ms(ttl: Duration) -> u32 {
     ttl.as_millis().try_into().unwrap_or(u32::MAX)
 }

@@ -54,7 +54,7 @@ pub(crate) struct PushArgs {
     #[arg(long, conflicts_with = "watch")]
     dry_run: bool,
     /// Time without a push after which the node is marked stale. With --watch, its rows leave results after three times as long. Default for a new node: one day, or 10s with --watch.
-    #[arg(long, value_parser = humantime::parse_duration)]
+    #[arg(long, value_parser = crate::identity::parse_ttl)]
     ttl: Option<Duration>,
     /// Keep running and push again whenever the file changes.
     #[arg(long)]
