@@ -111,6 +111,7 @@ async fn rollout_pauses_without_privileges_or_metrics_and_its_guard_trips_on_a_d
     reaches(&root, id, "rolling back at stage 1: app/n1: the node is down").await?;
     fleet.restart(0)?;
     reaches(&root, id, "rolled back").await?;
+    assert_fails(root.query(&format!("ROLLBACK CHANGE {id}")).await, "was already rolled back by change");
     assert!(fleet.journal()?.iter().map(|line| line.value.as_str()).eq(["a", "initial"]));
     until_rows(
         &root,

@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
 use anyhow::{Result, ensure};
-use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, ports, until};
 use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::harness::http::Http;
@@ -142,8 +141,6 @@ async fn harmful_value_stops_at_a_busy_canary(service: &mut Service) -> Result<(
     ensure!(["n3", "n4"].contains(&canary.as_str()), "the canary {canary} has no traffic");
     let expected = format!("rolled back at stage 1: web/{canary}: failures per 1,000 requests in http went from 0 to");
     ensure!(state.starts_with(&expected), "{state}");
-    let again = service.client.query(&format!("ROLLBACK CHANGE {id}")).await;
-    assert_fails(again, &format!("change {id} was already rolled back by change"));
     let evidence =
         format!("SELECT query FROM inspection.rollout_evidence WHERE change_id = {id} AND verdict = 'worse'");
     let evidence = service.client.query(&texts(&service.client, &evidence).await?[0]).await?;

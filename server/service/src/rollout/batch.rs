@@ -27,6 +27,14 @@ const PROLONGED_SAMPLES_MIN: u64 = 4;
 /// Losses are counted for at most this many times the searched samples.
 const WHOLE_SEARCHES_MAX: u64 = 10;
 
+/// A program's regression must show in every part of the recent samples, because bursts often hit both halves of a large
+/// service. There are up to this many parts, and before the bake's end, there must be this many at least.
+const PARTS_MAX: u64 = 4;
+const PARTS_MIN: usize = 3;
+
+/// The share of failing requests for which both halves suffice.
+const OUTAGE_SHARE: f64 = 0.5;
+
 /// The IDs of the samples that bound a stage's periods.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timeline {
@@ -126,6 +134,8 @@ pub(super) struct Batch {
     tables: BTreeMap<String, Vec<RequestTable>>,
     before: Window,
     recent: Window,
+    /// Shorter parts of `recent`. They are read only if a program seems harmed.
+    parts: Vec<Loads>,
     /// The samples since the stage began, and their loads. The `seconds` of those cover only the searched samples.
     whole: (Range<u64>, Loads),
 }
@@ -151,7 +161,40 @@ impl Batch {
         let samples = start.max(oldest).max(latest.saturating_sub(timeline.whole_samples_max()))..latest;
         let loads = counters.loads(&all, &samples, &readings).await?;
         let tables = nodes.iter().map(|node| (node.id.to_string(), counters.request_tables(node))).collect();
-        Ok(Self { timeline, controls, tables, before, recent, whole: (samples, loads) })
+        let mut batch = Self { timeline, controls, tables, before, recent, parts: Vec::new(), whole: (samples, loads) };
+
+        let is_harmed = |node: &NodeKey| batch.lasting(node).iter().any(|(verdict, _)| *verdict == Verdict::Worse);
+        let suspects = Vec::from_iter(nodes.iter().copied().filter(|node| batch.is_program(node) && is_harmed(node)));
+        if !suspects.is_empty() {
+            let Range { start, end } = batch.recent.samples;
+            let count = (end - start).min(PARTS_MAX);
+            for part in 0..count {
+                let [from, to] = [part, part + 1].map(|bound| start + (end - start) * bound / count);
+                batch.parts.push(counters.loads(&suspects, &(from..to), &readings).await?);
+            }
+        }
+        Ok(batch)
+    }
+
+    fn is_program(&self, node: &NodeKey) -> bool {
+        self.tables[node.id.as_str()].iter().any(RequestTable::is_of_program)
+    }
+
+    /// The regressions in both halves of the recent samples.
+    fn lasting(&self, node: &NodeKey) -> Vec<(Verdict, Comparison<'_>)> {
+        match self.recent.halves.each_ref().map(|half| self.period(node, half)) {
+            [Some(first), Some(second)] => judge::lasting(&first, &second),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether a program's regression is more than a few bursts.
+    fn is_steady(&self, node: &NodeKey, regression: Comparison<'_>, has_baked: bool) -> bool {
+        let parts = Vec::from_iter(self.parts.iter().filter_map(|part| self.period(node, part)));
+        let is_outage = matches!(regression.measure, Measure::Failures(..)) && regression.own.1 >= OUTAGE_SHARE;
+        let shows =
+            |part: &Period<'_>| part.own.regressions(&[]).iter().any(|own| own.measure.is_like(regression.measure));
+        (parts.len() >= PARTS_MIN || has_baked || is_outage) && parts.iter().all(shows)
     }
 
     fn period<'a>(&'a self, node: &NodeKey, loads: &'a Loads) -> Option<Period<'a>> {
@@ -172,8 +215,7 @@ impl Batch {
     pub(super) fn judge(&self, node: &NodeKey) -> Vec<Observation> {
         if self.before.loads(node).is_empty() {
             // A service usually has some processes that have only just started.
-            let is_program = self.tables[node.id.as_str()].iter().any(RequestTable::is_of_program);
-            let effect = if is_program { Effect::Caveat } else { Effect::Gap };
+            let effect = if self.is_program(node) { Effect::Caveat } else { Effect::Gap };
             return vec![effect.on(node, "history has no counters from before the rollout", "")];
         }
         let mut observations = self.judge_recent(node);
@@ -190,7 +232,12 @@ impl Batch {
             return too_few();
         };
         let (observed_s, bake_s) = (first.own.after.seconds + second.own.after.seconds, self.timeline.bake_s as f64);
-        let lasting = judge::lasting(&first, &second);
+        let mut lasting = self.lasting(node);
+        for (verdict, regression) in lasting.iter_mut().filter(|(verdict, _)| *verdict == Verdict::Worse) {
+            if self.is_program(node) && !self.is_steady(node, *regression, observed_s >= bake_s) {
+                *verdict = Verdict::Uncertain;
+            }
+        }
         // In a large stage, some node always has an uncertain regression in one half.
         let is_starting = |one: &Comparison<'_>| one.is_certain || !self.timeline.is_prolonged();
         if !lasting.is_empty() && observed_s >= bake_s.min(OBSERVED_S_MIN) {

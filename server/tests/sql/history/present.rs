@@ -21,7 +21,7 @@ fn start(replica: &Replica, id: &str, version: &'static str) -> Process {
 
 #[tokio::test]
 async fn range_that_ends_now_has_the_counts_since_the_last_sample() {
-    let mut replica = replica_before(3);
+    let mut replica = replica_before(2);
     let mut a = Process::start(&replica, "a");
     a.push(&mut replica, "200,10,0");
     replica.sample();

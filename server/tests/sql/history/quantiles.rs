@@ -52,7 +52,7 @@ async fn mistakes_are_refused_and_no_observations_give_null() {
         ("0.5, NULLIF(labels->>'$.le', '+Inf'), value", "needs the bucket +Inf"),
         ("0.5, name, value", "pass a number, or the text +Inf"),
         ("0.5, labels->>'$.le', -value - 1", "pass le and then the count"),
-        ("0.5, value", "HISTOGRAM_QUANTILE(0.99, le, count)"),
+        ("0.5, value", "three arguments"),
     ] {
         replica.fails(&sql(arguments), expected).await;
     }

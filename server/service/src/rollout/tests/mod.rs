@@ -76,6 +76,7 @@ struct Fleet {
     latest: u64,
     interval_s: u64,
     has_restarts: bool,
+    is_service: bool,
     /// Those of the stages that have passed.
     judgements: Vec<Judgement>,
 }
@@ -99,7 +100,11 @@ impl Fleet {
             samples: BTreeMap::new(),
         };
         let nodes = (0..standbys + primaries).map(node).collect();
-        Self { nodes, latest: 0, interval_s: 0, has_restarts: false, judgements: Vec::new() }
+        Self { nodes, latest: 0, interval_s: 0, has_restarts: false, is_service: false, judgements: Vec::new() }
+    }
+
+    fn service(size: usize) -> Self {
+        Self { is_service: true, ..Self::new(0, size) }
     }
 
     fn sample(&mut self, stage: usize, is_last_stage: bool, work: &mut dyn FnMut(Poll) -> Work) {
@@ -198,7 +203,8 @@ impl Fleet {
 #[async_trait]
 impl Counters for Fleet {
     fn request_tables(&self, _: &NodeKey) -> Vec<RequestTable> {
-        vec![RequestTable::of_statements(&State::default())]
+        let table = RequestTable::of_statements(&State::default());
+        vec![if self.is_service { RequestTable { name: "http".into(), ..table } } else { table }]
     }
 
     async fn slices(&self, nodes: &[&NodeKey], samples: &Range<u64>) -> Result<BTreeMap<String, Vec<Slice>>, Error> {

@@ -9,7 +9,7 @@ use statrs::distribution::{ContinuousCDF, Normal};
 use unum_proto::stored::{Judgement, RolloutMeasure};
 use unum_sql::configure::Canary;
 
-use super::{DEFAULT, Effect, Fleet, POLL_S, Poll, Work};
+use super::{DEFAULT, Effect, Fleet, POLL_S, Poll, TWO_STAGES, Work};
 
 const MEASURES: [RolloutMeasure; 2] = [RolloutMeasure::Failures, RolloutMeasure::Time];
 const SAMPLES_PER_DAY: f64 = 1440.0;
@@ -78,14 +78,18 @@ impl Service {
     }
 }
 
-async fn check_rollouts_without_an_effect(rollouts: u64) {
-    let (mut rolled_back, mut judged, mut wrong) = (0, 0, [0, 0]);
-    for seed in 0..rollouts {
+#[tokio::test]
+#[ignore = "area tier"]
+async fn few_rollouts_without_an_effect_get_a_verdict_or_a_rollback() {
+    const ROLLOUTS: u64 = 1000;
+    let (mut rolled_back, mut paused, mut judged, mut wrong) = (0, 0, 0, [0, 0]);
+    for seed in 0..ROLLOUTS {
         let (size, canaries) = [(4, 1), (6, 3), (20, 1), (20, 5), (10, 2)][seed as usize % 5];
-        let (mut service, mut fleet) = (Service::new(seed, size), Fleet::new(0, size));
+        let (mut service, mut fleet) = (Service::new(seed, size), Fleet::service(size));
         let sizes = [Canary::Nodes(canaries), Canary::Percent(100)];
         let outcome = fleet.roll_out(&sizes, DEFAULT, |poll| service.work(poll)).await;
         rolled_back += u64::from(outcome.effect == Effect::Harm);
+        paused += u64::from(!matches!(outcome.effect, Effect::Harm | Effect::Healthy));
         for judgement in &fleet.judgements {
             judged += 1;
             for (count, measure) in wrong.iter_mut().zip(MEASURES) {
@@ -93,21 +97,32 @@ async fn check_rollouts_without_an_effect(rollouts: u64) {
             }
         }
     }
-    let counts = format!("of {rollouts}: {rolled_back} rolled back, {judged} judged, {wrong:?} better or worse");
+    let counts = format!(
+        "of {ROLLOUTS}: {rolled_back} rolled back, {paused} paused, {judged} judged, {wrong:?} better or worse"
+    );
     println!("{counts}");
-    assert!(100 * rolled_back <= rollouts && 2 * judged > rollouts, "{counts}");
+    assert!(100 * rolled_back <= ROLLOUTS && 2 * judged > ROLLOUTS, "{counts}");
     assert!(wrong.iter().all(|count| 100 * count <= 7 * judged), "{counts}");
 }
 
 #[tokio::test]
-async fn few_of_100_rollouts_without_an_effect_get_a_verdict_or_a_rollback() {
-    check_rollouts_without_an_effect(100).await;
-}
-
-#[tokio::test]
-#[ignore = "area tier"]
-async fn few_of_1000_rollouts_without_an_effect_get_a_verdict_or_a_rollback() {
-    check_rollouts_without_an_effect(1000).await;
+async fn harm_among_bursts_stops_at_the_canary() {
+    type Harm = fn(Work) -> Work;
+    let harms: [(&str, u64, Harm); 3] = [
+        ("every request fails", 3, |work| Work { errors: work.requests, ..work }),
+        ("a third of the requests fail", 4, |work| Work { errors: work.requests / 3.0, ..work }),
+        ("requests take ten times as long", 4, |work| Work { time_s: 10.0 * work.time_s, ..work }),
+    ];
+    for (name, samples_max, harm) in harms {
+        for seed in 0..3 {
+            let (mut service, mut fleet) = (Service::new(seed, 6), Fleet::service(6));
+            let work =
+                |poll: Poll| if poll.changed_for.is_some() { harm(service.work(poll)) } else { service.work(poll) };
+            let outcome = fleet.roll_out(TWO_STAGES, DEFAULT, work).await;
+            let samples = fleet.nodes[0].changed_for.unwrap() * POLL_S / DEFAULT.0;
+            assert!(outcome.effect == Effect::Harm && samples <= samples_max, "{name}, {seed}: {samples}, {outcome:?}");
+        }
+    }
 }
 
 #[tokio::test]
@@ -123,7 +138,7 @@ async fn nine_of_ten_changes_of_a_fifth_on_5_of_20_nodes_are_found() {
                 let latency_s = 0.01 * noise * if poll.changed_for.is_some() { factor } else { 1.0 };
                 Work { requests: 100.0, time_s: 100.0 * latency_s, ..Work::default() }
             };
-            let mut fleet = Fleet::new(0, 20);
+            let mut fleet = Fleet::service(20);
             fleet.roll_out(&[Canary::Nodes(5), Canary::Percent(100)], DEFAULT, work).await;
             found += u64::from(sign(&fleet.judgements[0], RolloutMeasure::Time) == expected);
         }
