@@ -14,8 +14,11 @@ class Sdk(NamedTuple):
     build: list[str] | None = None
 
 
+# Each driver would otherwise compile the package again, or write into the checkout.
+PYTHON_CACHE = ["PYTHONDONTWRITEBYTECODE=", "PYTHONPYCACHEPREFIX={scratch}"]
+
 SDKS = {
     "go": Sdk("grpc", ["env", "GORACE=halt_on_error=1 atexit_sleep_ms=0", "{scratch}/go"], ["go/build.sh", "{scratch}/go"]),
-    "python": Sdk("http", [sys.executable, "-B", "python.py"]),
+    "python": Sdk("http", ["env", *PYTHON_CACHE, sys.executable, "python.py"]),
     "rust": Sdk("grpc", ["{binaries}/examples/scenario_driver"]),
 }

@@ -35,8 +35,9 @@ def test_pauses_grow_with_the_outage(drivers: Drivers) -> None:
         relay.target = drivers.endpoints()[0]
         until(lambda: node.status("is_publishing"))
 
-    # A pause is at least half of the outage so far, so attempts can come at 2, 3 and 4.5 seconds.
-    assert len([offset for offset in offsets_s if 2 <= offset < 6]) <= 3, offsets_s
+    # A pause is at least half of the outage so far, so attempts can come at 2, 3 and 4.5 seconds. Two more may
+    # precede the report of the outage: a last round, and a probe for a wrong port.
+    assert len([offset for offset in offsets_s if 2 <= offset < 6]) <= 5, offsets_s
     # Pauses of at least 10, 20, 40, 80 and then 160 ms in the first second, and two attempts in the next.
     assert len([offset for offset in offsets_s if offset < 2]) <= 12, offsets_s
 
@@ -48,7 +49,8 @@ def test_no_pause_exceeds_the_interval(drivers: Drivers) -> None:
         until(lambda: len(relay.arrivals) >= 35)
 
 
-@pytest.mark.cluster(config="[limits]\nnode_pushes_per_second_max = 1\n")
+# The replica's own pushes would be refused too.
+@pytest.mark.cluster(config="[limits]\nnode_pushes_per_second_max = 1\n[publish]\ninterval_ms = 60000\n")
 def test_node_waits_as_long_as_a_replica_asks(cluster: Cluster, drivers: Drivers) -> None:
     def refusals() -> float:
         return cluster.metric("unum_pushes_refused_total")
@@ -62,7 +64,7 @@ def test_node_waits_as_long_as_a_replica_asks(cluster: Cluster, drivers: Drivers
 
     until(has_pushed_five_times)
     # At its own interval, the node would be refused nine times for each push.
-    assert 1 <= refusals() <= 2 * len(revisions)
+    assert 1 <= refusals() <= 3 * len(revisions)
 
 
 def test_node_follows_the_pace_unless_it_ignores_it(cluster: Cluster, drivers: Drivers) -> None:

@@ -121,17 +121,18 @@ def test_follower_outlasts_a_kill_and_a_revoked_grant_until_it_is_closed(cluster
 
 @pytest.mark.cluster(size=3)
 def test_follower_outlasts_a_failover_and_a_lost_quorum(cluster: Cluster, drivers: Drivers) -> None:
-    leader, second, last = cluster.leader_first()
     publish_values(cluster, 1)
-    node = drivers.start(endpoints=drivers.endpoints(leader, last, second))
+    node = drivers.start()
     follow(node)
     until_current(node, [1])
-    cluster.kill(leader)
+    own, others = cluster.serving("unum_live_followers", as_leader=True)
+    cluster.kill(own)
     revision = publish_values(cluster, 2)
     until_current(node, [2])
     assert wait(node, "result")["revision"] >= revision
 
-    cluster.kill(second)
+    # The follower's replica runs, but has no quorum.
+    cluster.kill(min(others, key=lambda replica: cluster.metric("unum_live_followers", replica)))
     until(lambda: follower_error(node))
     assert followed(node) == ([2], False)
     cluster.resume()

@@ -36,10 +36,10 @@ def test_outage_is_in_the_status_and_logged_at_its_start_and_its_end(cluster: Cl
 
 @pytest.mark.cluster(size=3)
 def test_pushes_and_settings_outlast_each_leader(cluster: Cluster, drivers: Drivers) -> None:
-    endpoints = drivers.endpoints(*cluster.leader_first())
-    node = drivers.publish(endpoints=endpoints, interval=OFTEN_S, tables=[table()], settings=[setting("size", 0)])
+    node = drivers.publish(interval=OFTEN_S, tables=[table()], settings=[setting("size", 0)])
     for turn in 1, 2:
-        cluster.kill(cluster.leader_first()[0])
+        own, _ = cluster.serving(as_leader=True)
+        cluster.kill(own)
         node.set_rows(row(requests=turn))
         reaches(lambda: cluster.sql(REQUESTS), [(turn,)])
         cluster.sql(f"SET CONFIG web size = {turn} WAIT 30s")
@@ -49,10 +49,9 @@ def test_pushes_and_settings_outlast_each_leader(cluster: Cluster, drivers: Driv
 
 @pytest.mark.cluster(size=3)
 def test_pushes_and_settings_leave_a_frozen_replica(cluster: Cluster, drivers: Drivers) -> None:
-    *others, own = cluster.leader_first()
-    endpoints = drivers.endpoints(own, *others)
-    node = drivers.publish(endpoints=endpoints, interval=OFTEN_S, tables=[table()], settings=[setting("size", 1)])
+    node = drivers.publish(interval=OFTEN_S, tables=[table()], settings=[setting("size", 1)])
     cluster.sql("SET CONFIG web size = 2 WAIT")
+    own, others = cluster.serving(as_leader=False)
     cluster.freeze(own)
     node.set_rows(row(requests=1))
     reaches(lambda: cluster.sql(REQUESTS, at=others), [(1,)])
@@ -64,9 +63,8 @@ def test_pushes_and_settings_leave_a_frozen_replica(cluster: Cluster, drivers: D
 @pytest.mark.cluster(size=3)
 @pytest.mark.parametrize("fault", ["killed leader", "frozen follower"])
 def test_last_push_and_release_reach_another_replica(cluster: Cluster, drivers: Drivers, fault: str) -> None:
-    replicas = cluster.leader_first()
-    own, *others = replicas if fault == "killed leader" else replicas[::-1]
-    node = drivers.publish(endpoints=drivers.endpoints(own, *others), tables=[counter_table(row(requests=1))])
+    node = drivers.publish(tables=[counter_table(row(requests=1))])
+    own, others = cluster.serving(as_leader=fault == "killed leader")
     if fault == "killed leader":
         cluster.kill(own)
     else:

@@ -70,9 +70,8 @@ def test_node_behind_a_proxy_keeps_its_connections_and_their_loss_is_no_crash(
 def test_node_stays_up_when_its_replica_ends_and_is_watched_at_the_next(
     cluster: Cluster, drivers: Drivers, how: signal.Signals
 ) -> None:
-    *others, own = cluster.leader_first()
-    node = drivers.publish(endpoints=drivers.endpoints(own, *others))
-    reaches(lambda: cluster.metric("unum_presence_streams", own), 1)
+    node = drivers.publish()
+    own, _ = cluster.serving(as_leader=False)
     before = cluster.sql(STATUS)
 
     cluster.processes[own].send_signal(how)

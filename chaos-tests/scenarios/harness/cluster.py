@@ -3,6 +3,7 @@
 import os
 import shutil
 import signal
+import socket
 import subprocess
 from collections.abc import Sequence
 from http.client import HTTPConnection
@@ -37,6 +38,10 @@ class Cluster:
         return f"{HOST}:{self._first_port + (replica - 1) * len(PORTS) + PORTS.index(port)}"
 
     def bootstrap(self) -> None:
+        # A port that is in use raises an error here. Otherwise the scenario would run against another's replica.
+        for offset in range(len(self.replicas) * len(PORTS)):
+            socket.create_server((HOST, self._first_port + offset)).close()
+
         if self._is_secure:
             self._run("unum", "cert", "init", "--authority", self._directory / "authority")
             self._root_certs = self.issue("user/root")
@@ -108,9 +113,17 @@ class Cluster:
             self._run("unumd", "restore", backup, *options)
         self.resume()
 
-    def leader_first(self) -> list[int]:
+    def serving(self, metric: str = "unum_presence_streams", *, as_leader: bool) -> tuple[int, list[int]]:
+        """Returns the replica that has the only node's stream, and the others. An SDK may choose any replica.
+
+        If necessary, it transfers the leadership to that replica, or away from it.
+        """
+        [own] = until(lambda: [replica for replica in self.processes if self.metric(metric, replica)])
+        others = [replica for replica in self.replicas if replica != own]
         [(leader,)] = until(lambda: self.sql("SELECT id FROM replicas WHERE role = 'leader'"))
-        return sorted(self.replicas, key=lambda replica: replica != leader)
+        if (leader == own) != as_leader:
+            self.unum("leader", "transfer", f"--to={own if as_leader else others[0]}")
+        return own, others
 
     def client(self, replicas: Sequence[int] = ()) -> Client:
         """A new client of these replicas, or of all. It has seen neither a revision nor a cluster's ID."""

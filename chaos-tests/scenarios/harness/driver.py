@@ -126,8 +126,8 @@ class Drivers:
         self._directory = directory
         self._started: list[Driver] = []
 
-    def endpoints(self, *replicas: int) -> list[str]:
-        return [self._cluster.address(replica, self._sdk.port) for replica in replicas or self._cluster.replicas]
+    def endpoints(self) -> list[str]:
+        return [self._cluster.address(replica, self._sdk.port) for replica in self._cluster.replicas]
 
     def start(self, id: str = "a", environment: Mapping[str, str] | None = None, **fields: Any) -> Driver:
         """Returns when the SDK's own start has returned. `fields` are those of the command `start`."""
