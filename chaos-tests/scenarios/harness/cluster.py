@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 from collections.abc import Sequence
+from contextlib import suppress
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,10 @@ from .waiting import WAIT_TIMEOUT_S, until
 HOST = "127.0.0.1"
 PORTS = ("grpc", "http", "peer")
 UNKNOWN_TABLE = 1146
+
+
+class CommandError(Exception):
+    """`unum` or `unumd` has failed."""
 
 
 class Cluster:
@@ -120,9 +125,17 @@ class Cluster:
         """
         [own] = until(lambda: [replica for replica in self.processes if self.metric(metric, replica)])
         others = [replica for replica in self.replicas if replica != own]
-        [(leader,)] = until(lambda: self.sql("SELECT id FROM replicas WHERE role = 'leader'"))
-        if (leader == own) != as_leader:
-            self.unum("leader", "transfer", f"--to={own if as_leader else others[0]}")
+
+        def is_placed() -> bool:
+            leaders = self.sql("SELECT id FROM replicas WHERE role = 'leader'")
+            if leaders and ((own,) in leaders) == as_leader:
+                return True
+            # On a busy machine, a transfer can lose against an election.
+            with suppress(CommandError):
+                self.unum("leader", "transfer", f"--to={own if as_leader else others[0]}")
+            return False
+
+        until(is_placed)
         return own, others
 
     def client(self, replicas: Sequence[int] = ()) -> Client:
@@ -170,7 +183,8 @@ class Cluster:
     def _run(self, program: str, *arguments: str | Path) -> None:
         command = [self._binaries / program, *arguments]
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, f"{command} failed: {done.stderr}"
+        if done.returncode != 0:
+            raise CommandError(f"{command} failed: {done.stderr}")
 
     def _members(self) -> str:
         return ",".join(f"{replica}={self.address(replica, 'peer')}" for replica in self.replicas)
