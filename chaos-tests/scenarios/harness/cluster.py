@@ -3,8 +3,10 @@
 import os
 import shutil
 import signal
+import socket
 import subprocess
 from collections.abc import Sequence
+from contextlib import suppress
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
@@ -16,6 +18,10 @@ from .waiting import WAIT_TIMEOUT_S, until
 HOST = "127.0.0.1"
 PORTS = ("grpc", "http", "peer")
 UNKNOWN_TABLE = 1146
+
+
+class CommandError(Exception):
+    """`unum` or `unumd` has failed."""
 
 
 class Cluster:
@@ -37,6 +43,10 @@ class Cluster:
         return f"{HOST}:{self._first_port + (replica - 1) * len(PORTS) + PORTS.index(port)}"
 
     def bootstrap(self) -> None:
+        # A port that is in use raises an error here. Otherwise the scenario would run against another's replica.
+        for offset in range(len(self.replicas) * len(PORTS)):
+            socket.create_server((HOST, self._first_port + offset)).close()
+
         if self._is_secure:
             self._run("unum", "cert", "init", "--authority", self._directory / "authority")
             self._root_certs = self.issue("user/root")
@@ -108,9 +118,25 @@ class Cluster:
             self._run("unumd", "restore", backup, *options)
         self.resume()
 
-    def leader_first(self) -> list[int]:
-        [(leader,)] = until(lambda: self.sql("SELECT id FROM replicas WHERE role = 'leader'"))
-        return sorted(self.replicas, key=lambda replica: replica != leader)
+    def serving(self, metric: str = "unum_presence_streams", *, as_leader: bool) -> tuple[int, list[int]]:
+        """Returns the replica that has the only node's stream, and the others. An SDK may choose any replica.
+
+        If necessary, it transfers the leadership to that replica, or away from it.
+        """
+        [own] = until(lambda: [replica for replica in self.processes if self.metric(metric, replica)])
+        others = [replica for replica in self.replicas if replica != own]
+
+        def is_placed() -> bool:
+            leaders = self.sql("SELECT id FROM replicas WHERE role = 'leader'")
+            if leaders and ((own,) in leaders) == as_leader:
+                return True
+            # On a busy machine, a transfer can lose against an election.
+            with suppress(CommandError):
+                self.unum("leader", "transfer", f"--to={own if as_leader else others[0]}")
+            return False
+
+        until(is_placed)
+        return own, others
 
     def client(self, replicas: Sequence[int] = ()) -> Client:
         """A new client of these replicas, or of all. It has seen neither a revision nor a cluster's ID."""
@@ -157,7 +183,8 @@ class Cluster:
     def _run(self, program: str, *arguments: str | Path) -> None:
         command = [self._binaries / program, *arguments]
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, f"{command} failed: {done.stderr}"
+        if done.returncode != 0:
+            raise CommandError(f"{command} failed: {done.stderr}")
 
     def _members(self) -> str:
         return ",".join(f"{replica}={self.address(replica, 'peer')}" for replica in self.replicas)
