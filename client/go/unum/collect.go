@@ -84,10 +84,14 @@ func (n *Node) collect(ctx context.Context, timeout time.Duration) ([]snapshot, 
 // awaitProviders gives the calls of an interrupted push time to return, so that the last push can repeat them.
 func (n *Node) awaitProviders(ctx context.Context) {
 	for _, table := range n.tables {
-		if table.call != nil && len(table.declaration.counters) > 0 {
+		if table.call != nil && table.hasCounters() {
 			table.await(ctx)
 		}
 	}
+}
+
+func (t *tableSource) hasCounters() bool {
+	return len(t.declaration.counters) > 0
 }
 
 func (t *tableSource) start(ctx context.Context, calls *tasks) {

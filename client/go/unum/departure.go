@@ -31,8 +31,7 @@ func (r *runner) depart() (err error) {
 	// The pause of an earlier failure must not use up the time.
 	r.backoff = pacing.Interactive()
 
-	hasCounters := slices.ContainsFunc(r.tables, func(table *tableSource) bool { return len(table.declaration.counters) > 0 })
-	if hasCounters {
+	if slices.ContainsFunc(r.tables, (*tableSource).hasCounters) {
 		if cause := r.pushLast(ctx, pacing.Scale(limit, lastPushShare)); cause != nil {
 			const effect = "the last push failed, so the counts since the previous one are lost"
 			r.config.Logger.Warn(effect, "error", cause)
@@ -100,7 +99,7 @@ func (r *runner) tryLastPush(ctx context.Context) error {
 
 	failures := r.status.get().TableErrors
 	for _, table := range r.tables {
-		if err := failures[table.schema.Name]; err != nil && len(table.declaration.counters) > 0 {
+		if err := failures[table.schema.Name]; err != nil && table.hasCounters() {
 			return errorf(CodeInvalidRequest, "table %s: %v", table.schema.Name, err)
 		}
 	}

@@ -70,7 +70,9 @@ func (f *Follower[R]) WaitForResult(ctx context.Context) (*Result[R], error) {
 // WaitForChange waits until the rows have changed since previous, which this follower returned. For nil, it waits for
 // the first result.
 func (f *Follower[R]) WaitForChange(ctx context.Context, previous *Result[R]) (*Result[R], error) {
-	return f.waitUntil(ctx, 0, func(result *Result[R]) bool { return previous == nil || result.version != previous.version })
+	return f.waitUntil(ctx, 0, func(result *Result[R]) bool {
+		return previous == nil || result.version != previous.version
+	})
 }
 
 // WaitForRevision waits for a result that includes the write with this revision, even if that did not change the rows.
@@ -81,7 +83,9 @@ func (f *Follower[R]) WaitForRevision(ctx context.Context, revision uint64) (*Re
 // WaitUntilEmpty waits for a current result without rows that includes the write with this revision. A stopping process
 // can thus wait until no client lists it. After a timeout, Get has the rows that remain.
 func (f *Follower[R]) WaitUntilEmpty(ctx context.Context, revision uint64) (*Result[R], error) {
-	return f.waitUntil(ctx, revision, func(result *Result[R]) bool { return len(result.Rows) == 0 && result.IsCurrent() })
+	return f.waitUntil(ctx, revision, func(result *Result[R]) bool {
+		return len(result.Rows) == 0 && result.IsCurrent()
+	})
 }
 
 func (f *Follower[R]) waitUntil(ctx context.Context, revision uint64, isAwaited func(*Result[R]) bool) (*Result[R], error) {
@@ -119,7 +123,7 @@ func (f *Follower[R]) waitUntil(ctx context.Context, revision uint64, isAwaited 
 	}
 }
 
-// includes takes the revision for one of the node's cluster. After a restore, the result may still be the old cluster's.
+// includes reports whether a result has a write of the node's cluster. After a restore, it may still be the old one's.
 func (f *Follower[R]) includes(result *Result[R], revision uint64) bool {
 	cluster := f.node.cursor.Cluster()
 	return revision == 0 || (result.Revision >= revision && (cluster == "" || cluster == result.cluster))

@@ -134,7 +134,8 @@ func (h *Histogram) add(labels []string) *series {
 func (h *Histogram) addTo(node *Node) error {
 	table := &Table{schema: &wire.TableSchema{Name: h.name}, fill: h.fill, err: h.check()}
 	for _, label := range h.labels {
-		table.schema.Columns = append(table.schema.Columns, &wire.Column{Name: label, DataType: wire.DataType_DATA_TYPE_TEXT})
+		column := &wire.Column{Name: label, DataType: wire.DataType_DATA_TYPE_TEXT}
+		table.schema.Columns = append(table.schema.Columns, column)
 	}
 	table.schema.Columns = append(table.schema.Columns,
 		&wire.Column{Name: "le", DataType: wire.DataType_DATA_TYPE_FLOAT64},

@@ -43,7 +43,9 @@ func (q *liveQuery) disconnect() {
 
 // connect opens a stream that lasts until ctx ends, and applies its first batch. An earlier stream stays open until
 // then, which keeps the replica's shared result alive.
-func (q *liveQuery) connect(ctx context.Context, timeout time.Duration, backoff *pacing.Backoff, onlyStale bool) (*wire.FollowReply, error) {
+func (q *liveQuery) connect(
+	ctx context.Context, timeout time.Duration, backoff *pacing.Backoff, onlyStale bool,
+) (*wire.FollowReply, error) {
 	request := &wire.FollowRequest{Query: q.request, ResumeToken: q.copy.resumeToken, OnlyStale: onlyStale}
 	var batch *wire.FollowReply
 	err := q.cursor.Do(ctx, timeout, backoff, func(attempt *transport.Attempt) error {
@@ -83,8 +85,8 @@ func receiveBatch(stream *transport.Stream, silenceMax time.Duration) (*wire.Fol
 			return nil, err
 		}
 		if bytes += proto.Size(&reply); bytes > transport.ReplyBytesMax {
-			const format = "%s: a batch exceeds %d bytes"
-			return nil, transport.Errorf(transport.Final, transport.CodeInternal, format, stream.Conn.Address, transport.ReplyBytesMax)
+			const format = "a batch exceeds %d bytes"
+			return nil, transport.Errorf(transport.Final, transport.CodeInternal, format, transport.ReplyBytesMax)
 		}
 
 		merged.Columns = append(merged.Columns, reply.Columns...)

@@ -100,7 +100,12 @@ func newNode(config Config, parts []Part) (*Node, error) {
 		return nil, err
 	}
 
-	options := transport.Options{Endpoints: config.Endpoints, User: config.User, Password: config.Password, TTL: config.ttl()}
+	options := transport.Options{
+		Endpoints: config.Endpoints,
+		User:      config.User,
+		Password:  config.Password,
+		TTL:       config.ttl(),
+	}
 	if config.Certs != "" {
 		if options.Certs, err = certs.Open(config.Certs, config.User == ""); err != nil {
 			return nil, err

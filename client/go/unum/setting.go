@@ -132,8 +132,10 @@ func (c *typedControl[T]) prepare() error {
 		for _, choice := range c.options.choices {
 			name := fmt.Sprint(choice)
 			isTaken := slices.ContainsFunc(c.choiceNames, func(other string) bool { return strings.EqualFold(other, name) })
-			if name == "" || isTaken || name != strings.TrimSpace(name) || strings.Contains(name, ",") || !utf8.ValidString(name) {
-				return fmt.Errorf("the choice %q is invalid; use distinct names without commas or surrounding spaces", name)
+			isPlain := name == strings.TrimSpace(name) && !strings.Contains(name, ",") && utf8.ValidString(name)
+			if name == "" || isTaken || !isPlain {
+				const remedy = "use distinct names without commas or surrounding spaces"
+				return fmt.Errorf("the choice %q is invalid; %s", name, remedy)
 			}
 			c.choiceNames = append(c.choiceNames, name)
 		}

@@ -167,7 +167,8 @@ func (s *subscriber) handle(ctx context.Context, address string, message *wire.C
 	s.hasWarned = false
 	if message.Revision < s.revision {
 		// A follower is often a moment behind the first push, so this moves the pushes only if it lasts.
-		return transport.Errorf(transport.Overloaded, transport.CodeUnavailable, "%s is behind revision %d", address, s.revision)
+		const format = "%s is behind revision %d"
+		return transport.Errorf(transport.Overloaded, transport.CodeUnavailable, format, address, s.revision)
 	}
 	s.revision = message.Revision
 	// It is meant for the node's successor.
@@ -219,7 +220,8 @@ func (s *subscriber) dueValues(message *wire.ConfigDesired) (due []*wire.ConfigD
 		}
 	}
 	for _, desired := range message.Values {
-		if last := s.reports[desired.Key]; last != nil && last.Change == desired.Change && last.Attempt > desired.Attempts {
+		last := s.reports[desired.Key]
+		if last != nil && last.Change == desired.Change && last.Attempt > desired.Attempts {
 			s.unsent[desired.Key] = last
 		} else {
 			due = append(due, desired)

@@ -42,7 +42,8 @@ func (n *Node) discover() error {
 	defer conn.Release()
 
 	var reply wire.StatusReply
-	if err := n.cursor.Attempt(conn, requestTimeout).Call(n.ctx, wire.MethodStatus, &wire.StatusRequest{}, &reply); err != nil {
+	attempt := n.cursor.Attempt(conn, requestTimeout)
+	if err := attempt.Call(n.ctx, wire.MethodStatus, &wire.StatusRequest{}, &reply); err != nil {
 		return err
 	}
 	// A replica that is not bootstrapped knows no members.

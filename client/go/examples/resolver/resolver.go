@@ -117,7 +117,8 @@ func (r *unumResolver) adopt(ctx context.Context, wanted []route) error {
 	for _, backend := range wanted {
 		if slices.Contains(later.Rows, backend) {
 			usable = append(usable, backend)
-			state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{{Addr: backend.Address}}})
+			endpoint := resolver.Endpoint{Addresses: []resolver.Address{{Addr: backend.Address}}}
+			state.Endpoints = append(state.Endpoints, endpoint)
 		}
 	}
 	// All backends were replaced meanwhile. The old ones wait until the next round has adopted their successors.

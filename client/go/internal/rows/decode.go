@@ -20,6 +20,8 @@ const timeLayout = "2006-01-02 15:04:05.000000"
 
 var errMismatch = errors.New("mismatch")
 
+var nullableKinds = []reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Slice, reflect.Map}
+
 // Decode converts a result's rows, each of which has one value per column. R is a struct or map[string]any.
 // It calls the program's unmarshaling methods, which can panic.
 func Decode[R any](columns []*wire.ResultColumn, rows [][]*wire.Value) ([]R, error) {
@@ -52,7 +54,8 @@ func Decode[R any](columns []*wire.ResultColumn, rows [][]*wire.Value) ([]R, err
 		for number, row := range rows {
 			err := assign(all.Index(number).FieldByIndex(field.index), native(row[at]), columns[at].IsNumeric)
 			if errors.Is(err, errMismatch) {
-				err = fmt.Errorf("this %s does not fit %s; change the type of %s", columns[at].SqlType, field.goType, field.goName)
+				const format = "this %s does not fit %s; change the type of %s"
+				err = fmt.Errorf(format, columns[at].SqlType, field.goType, field.goName)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("row %d, column %s: %w", number+1, field.Column, err)
@@ -88,7 +91,7 @@ func native(value *wire.Value) any {
 func assign(field reflect.Value, value any, isNumeric bool) error {
 	kind := field.Kind()
 	if value == nil {
-		if kind == reflect.Pointer || kind == reflect.Interface || kind == reflect.Slice || kind == reflect.Map || field.Type() == timeType {
+		if slices.Contains(nullableKinds, kind) || field.Type() == timeType {
 			return nil
 		}
 		return fmt.Errorf("NULL does not fit %s; make the field a pointer, or use COALESCE", field.Type())
