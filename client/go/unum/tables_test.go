@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -177,6 +178,21 @@ func TestLargeAndUnchangedTablesArriveWhole(t *testing.T) {
 	push(t, node)
 	cluster.Expect("SELECT name FROM cluster_queues", "mail")
 	cluster.Expect("SELECT COUNT(*) FROM cluster_agents WHERE node_id = 'web_1'", "0")
+}
+
+func TestSettingsThatDoNotFitBesideTheTablesTakeAMessageOfTheirOwn(t *testing.T) {
+	cluster := testcluster.Start(t, 1)
+	parts := []unum.Part{unum.NewTable("queues", func() []queue {
+		return slices.Repeat([]queue{{strings.Repeat("x", 1000), 1}}, 250)
+	})}
+	for number := range 100 {
+		parts = append(parts, unum.NewSetting(fmt.Sprint("size", number), 1).Description(strings.Repeat("x", 3000)))
+	}
+	push(t, start(t, configOf(t, cluster.Endpoints...), parts...))
+
+	cluster.Expect("SELECT status, COUNT(*) FROM cluster_queues GROUP BY status", "up|250")
+	cluster.Expect("SELECT status, COUNT(*) FROM cluster_config WHERE node_type = 'web' GROUP BY status", "up|100")
+	cluster.SQL("SET CONFIG web size99 = 2 WAIT")
 }
 
 func TestHistogramCountsConcurrentAndMalformedObservations(t *testing.T) {

@@ -44,10 +44,11 @@ func TestOverloadedReplicaIsLeftInEveryThirdRound(t *testing.T) {
 func TestScheduleKeepsItsPhaseAfterAnOutageAndSkipsRoundsUnderAPace(t *testing.T) {
 	// The offset of 3 seconds shortens the first two gaps.
 	schedule := NewSchedule(5*time.Second, 0.1, epoch)
-	expectNext := func(nowMs, wantMs time.Duration) {
+	expectNext := func(nowMs, wantMs int) {
 		t.Helper()
-		schedule.Advance(epoch.Add(nowMs * time.Millisecond))
-		expectBetween(t, schedule.Due().Sub(epoch), wantMs*time.Millisecond, wantMs*time.Millisecond)
+		schedule.Advance(epoch.Add(time.Duration(nowMs) * time.Millisecond))
+		want := time.Duration(wantMs) * time.Millisecond
+		expectBetween(t, schedule.Due().Sub(epoch), want, want)
 	}
 	expectNext(0, 3500)
 	expectNext(3500, 7000)

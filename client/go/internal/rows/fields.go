@@ -49,7 +49,9 @@ func appendFields(fields []Field, row reflect.Type, outer []int) (_ []Field, err
 			const remedy = "embed a struct instead, or give it a tag"
 			return nil, fmt.Errorf("%s embeds the pointer %s; %s", row, field.Type, remedy)
 		}
-		if field.Anonymous && tag == "" && field.Type.Kind() == reflect.Struct && field.Type != timeType {
+		// An embedded time.Time or netip.Addr is one value, and has no fields to contribute.
+		isValue := reflect.PointerTo(field.Type).Implements(textMarshalerType)
+		if field.Anonymous && tag == "" && field.Type.Kind() == reflect.Struct && !isValue {
 			if fields, err = appendFields(fields, field.Type, index); err != nil {
 				return nil, err
 			}

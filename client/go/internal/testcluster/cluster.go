@@ -96,6 +96,12 @@ func (c *Cluster) KillLeader() {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	c.Kill(id)
+}
+
+// Kill kills a replica's process.
+func (c *Cluster) Kill(id int) {
+	c.t.Helper()
 	if err := c.replicas[id-1].Process.Kill(); err != nil {
 		c.t.Fatal(err)
 	}
