@@ -58,7 +58,8 @@ func buildOutside(t *testing.T) string {
 	t.Setenv("GOPRIVATE", "unum.invalid")
 	t.Setenv("CGO_ENABLED", "0")
 	t.Setenv("GIT_CONFIG_GLOBAL", filepath.Join(t.TempDir(), "gitconfig"))
-	t.Setenv("GIT_ALLOW_PROTOCOL", "file")
+	// Go asks for HTTPS, which Git rewrites. This rules out its fallback to SSH.
+	t.Setenv("GIT_ALLOW_PROTOCOL", "https:file")
 
 	run(t, repository, "git", "init", "--quiet")
 	run(t, repository, "git", "add", ".")
