@@ -9,6 +9,25 @@ module=$(go list -m)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+# The linker keeps every generated type, which costs the program memory. These are the ones that the SDK needs.
+used='
+    AddedRow AlertDestinations Column ColumnDelta ConfigDesired ConfigDesiredValue ConfigOutcome ConfigReport
+    ConfigReportDetails ConfigReportReply ConfigReportRequest ConfigWatchRequest Consistency DataType Diagnostic
+    DiagnosticLevel FollowBatch FollowReply FollowRequest Instance Kept LogInReply LogInRequest Member NodeDescription
+    NodeKey PresenceReply PresenceRequest Push PushAccepted PushRefused PushReply PushUnavailable PushUnavailableReason
+    QueryHeader QueryRequest RegisterReply RegisterRequest ReleaseReply ReleaseRequest ResultColumn Row SettingsReply
+    SettingsRequest SqlSession StatusReply StatusRequest TableDelta TableRefused TableSchema TableSnapshot
+    UnchangedTable Value
+'
+only_used() {
+    USED=$used awk '
+        BEGIN { split(ENVIRON["USED"], names); for (at in names) used[names[at]] = 1 }
+        /^(service|message|enum) / && !($2 in used) { omits = 1 }
+        !omits
+        /^}|^[a-z].*}$/ { omits = 0 }
+    '
+}
+
 # Protobuf's global registry rejects a second copy of a file or message. The SDK's copies get their own path and
 # package, so that a program can also link code that it generates from the same files. The encoding has neither name.
 mkdir -p "$work/unum/gosdk" "$destination/internal/wire" "$destination/internal/rows"
@@ -16,10 +35,12 @@ for name in access admin config data ingest live_query query; do
     sed -e 's|^package unum\.v1;|package unum.gosdk;|' \
         -e 's|^import "unum/v1/|import "unum/gosdk/|' \
         -e "s|^option go_package = .*|option go_package = \"$module/internal/wire\";|" \
-        "../../proto/proto/unum/v1/$name.proto" >"$work/unum/gosdk/$name.proto"
+        "../../proto/proto/unum/v1/$name.proto" | only_used >"$work/unum/gosdk/$name.proto"
 done
 go build -o "$work/protoc-gen-go" google.golang.org/protobuf/cmd/protoc-gen-go
 rm -f "$destination"/internal/wire/*.pb.go
+# Without the omitted types, some imports are unused.
+sed -i '/^import/d' "$work"/unum/gosdk/{access,admin}.proto
 protoc -I "$work" --plugin="$work/protoc-gen-go" --go_out="module=$module:$destination" "$work"/unum/gosdk/*.proto
 # The result must not depend on the installed version of protoc.
 sed -i '/^\/\/ \tprotoc  /d' "$destination"/internal/wire/*.pb.go

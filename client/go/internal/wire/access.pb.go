@@ -74,316 +74,6 @@ func (x *LogInRequest) GetPassword() string {
 	return ""
 }
 
-type CreateTokenRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Node type that may enroll; `*` allows all nodes.
-	NodeType string `protobuf:"bytes,1,opt,name=node_type,json=nodeType,proto3" json:"node_type,omitempty"`
-	// Node ID that may enroll; empty allows any node of the type.
-	Id    string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	TtlMs uint64 `protobuf:"varint,3,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	Uses  uint32 `protobuf:"varint,4,opt,name=uses,proto3" json:"uses,omitempty"`
-	// If set, the token enrolls the replica with this ID instead of nodes.
-	Replica       uint64 `protobuf:"varint,5,opt,name=replica,proto3" json:"replica,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CreateTokenRequest) Reset() {
-	*x = CreateTokenRequest{}
-	mi := &file_unum_gosdk_access_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CreateTokenRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CreateTokenRequest) ProtoMessage() {}
-
-func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_access_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
-func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_access_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *CreateTokenRequest) GetNodeType() string {
-	if x != nil {
-		return x.NodeType
-	}
-	return ""
-}
-
-func (x *CreateTokenRequest) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *CreateTokenRequest) GetTtlMs() uint64 {
-	if x != nil {
-		return x.TtlMs
-	}
-	return 0
-}
-
-func (x *CreateTokenRequest) GetUses() uint32 {
-	if x != nil {
-		return x.Uses
-	}
-	return 0
-}
-
-func (x *CreateTokenRequest) GetReplica() uint64 {
-	if x != nil {
-		return x.Replica
-	}
-	return 0
-}
-
-type CreateTokenReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *CreateTokenReply) Reset() {
-	*x = CreateTokenReply{}
-	mi := &file_unum_gosdk_access_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *CreateTokenReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*CreateTokenReply) ProtoMessage() {}
-
-func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_access_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
-func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_access_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *CreateTokenReply) GetToken() string {
-	if x != nil {
-		return x.Token
-	}
-	return ""
-}
-
-type EnrollRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Secret part of the enrollment token.
-	Secret []byte   `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
-	Node   *NodeKey `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// ECDSA P-256 public key, as an uncompressed point.
-	PublicKey []byte `protobuf:"bytes,3,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
-	// If set, enrolls the replica with this ID instead of a node.
-	Replica uint64 `protobuf:"varint,4,opt,name=replica,proto3" json:"replica,omitempty"`
-	// Host names and IP addresses that third-party clients use to reach the replica.
-	Hosts         []string `protobuf:"bytes,5,rep,name=hosts,proto3" json:"hosts,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *EnrollRequest) Reset() {
-	*x = EnrollRequest{}
-	mi := &file_unum_gosdk_access_proto_msgTypes[3]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *EnrollRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*EnrollRequest) ProtoMessage() {}
-
-func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_access_proto_msgTypes[3]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
-func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_access_proto_rawDescGZIP(), []int{3}
-}
-
-func (x *EnrollRequest) GetSecret() []byte {
-	if x != nil {
-		return x.Secret
-	}
-	return nil
-}
-
-func (x *EnrollRequest) GetNode() *NodeKey {
-	if x != nil {
-		return x.Node
-	}
-	return nil
-}
-
-func (x *EnrollRequest) GetPublicKey() []byte {
-	if x != nil {
-		return x.PublicKey
-	}
-	return nil
-}
-
-func (x *EnrollRequest) GetReplica() uint64 {
-	if x != nil {
-		return x.Replica
-	}
-	return 0
-}
-
-func (x *EnrollRequest) GetHosts() []string {
-	if x != nil {
-		return x.Hosts
-	}
-	return nil
-}
-
-type RenewRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	PublicKey     []byte                 `protobuf:"bytes,1,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *RenewRequest) Reset() {
-	*x = RenewRequest{}
-	mi := &file_unum_gosdk_access_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *RenewRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*RenewRequest) ProtoMessage() {}
-
-func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_access_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
-func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_access_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *RenewRequest) GetPublicKey() []byte {
-	if x != nil {
-		return x.PublicKey
-	}
-	return nil
-}
-
-type EnrollReply struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The issued certificate, followed by that of the signing replica (PEM).
-	Certificates string `protobuf:"bytes,1,opt,name=certificates,proto3" json:"certificates,omitempty"`
-	// CA certificate for verifying replicas (PEM).
-	Authority string `protobuf:"bytes,2,opt,name=authority,proto3" json:"authority,omitempty"`
-	// CA certificate for verifying nodes and users (PEM). Returned to replicas only.
-	ClientsAuthority string `protobuf:"bytes,3,opt,name=clients_authority,json=clientsAuthority,proto3" json:"clients_authority,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
-}
-
-func (x *EnrollReply) Reset() {
-	*x = EnrollReply{}
-	mi := &file_unum_gosdk_access_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *EnrollReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*EnrollReply) ProtoMessage() {}
-
-func (x *EnrollReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_access_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use EnrollReply.ProtoReflect.Descriptor instead.
-func (*EnrollReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_access_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *EnrollReply) GetCertificates() string {
-	if x != nil {
-		return x.Certificates
-	}
-	return ""
-}
-
-func (x *EnrollReply) GetAuthority() string {
-	if x != nil {
-		return x.Authority
-	}
-	return ""
-}
-
-func (x *EnrollReply) GetClientsAuthority() string {
-	if x != nil {
-		return x.ClientsAuthority
-	}
-	return ""
-}
-
 type LogInReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Token for the `authorization: Bearer …` header.
@@ -396,7 +86,7 @@ type LogInReply struct {
 
 func (x *LogInReply) Reset() {
 	*x = LogInReply{}
-	mi := &file_unum_gosdk_access_proto_msgTypes[6]
+	mi := &file_unum_gosdk_access_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -408,7 +98,7 @@ func (x *LogInReply) String() string {
 func (*LogInReply) ProtoMessage() {}
 
 func (x *LogInReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_access_proto_msgTypes[6]
+	mi := &file_unum_gosdk_access_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -421,7 +111,7 @@ func (x *LogInReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogInReply.ProtoReflect.Descriptor instead.
 func (*LogInReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_access_proto_rawDescGZIP(), []int{6}
+	return file_unum_gosdk_access_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *LogInReply) GetToken() string {
@@ -443,41 +133,14 @@ var File_unum_gosdk_access_proto protoreflect.FileDescriptor
 const file_unum_gosdk_access_proto_rawDesc = "" +
 	"\n" +
 	"\x17unum/gosdk/access.proto\x12\n" +
-	"unum.gosdk\x1a\x15unum/gosdk/data.proto\">\n" +
+	"unum.gosdk\">\n" +
 	"\fLogInRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1a\n" +
-	"\bpassword\x18\x02 \x01(\tR\bpassword\"\x86\x01\n" +
-	"\x12CreateTokenRequest\x12\x1b\n" +
-	"\tnode_type\x18\x01 \x01(\tR\bnodeType\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\x12\x15\n" +
-	"\x06ttl_ms\x18\x03 \x01(\x04R\x05ttlMs\x12\x12\n" +
-	"\x04uses\x18\x04 \x01(\rR\x04uses\x12\x18\n" +
-	"\areplica\x18\x05 \x01(\x04R\areplica\"(\n" +
-	"\x10CreateTokenReply\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token\"\x9f\x01\n" +
-	"\rEnrollRequest\x12\x16\n" +
-	"\x06secret\x18\x01 \x01(\fR\x06secret\x12'\n" +
-	"\x04node\x18\x02 \x01(\v2\x13.unum.gosdk.NodeKeyR\x04node\x12\x1d\n" +
-	"\n" +
-	"public_key\x18\x03 \x01(\fR\tpublicKey\x12\x18\n" +
-	"\areplica\x18\x04 \x01(\x04R\areplica\x12\x14\n" +
-	"\x05hosts\x18\x05 \x03(\tR\x05hosts\"-\n" +
-	"\fRenewRequest\x12\x1d\n" +
-	"\n" +
-	"public_key\x18\x01 \x01(\fR\tpublicKey\"|\n" +
-	"\vEnrollReply\x12\"\n" +
-	"\fcertificates\x18\x01 \x01(\tR\fcertificates\x12\x1c\n" +
-	"\tauthority\x18\x02 \x01(\tR\tauthority\x12+\n" +
-	"\x11clients_authority\x18\x03 \x01(\tR\x10clientsAuthority\"=\n" +
+	"\bpassword\x18\x02 \x01(\tR\bpassword\"=\n" +
 	"\n" +
 	"LogInReply\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x19\n" +
-	"\bvalid_ms\x18\x02 \x01(\x04R\avalidMs2\x8a\x02\n" +
-	"\x06Access\x129\n" +
-	"\x05LogIn\x12\x18.unum.gosdk.LogInRequest\x1a\x16.unum.gosdk.LogInReply\x12K\n" +
-	"\vCreateToken\x12\x1e.unum.gosdk.CreateTokenRequest\x1a\x1c.unum.gosdk.CreateTokenReply\x12<\n" +
-	"\x06Enroll\x12\x19.unum.gosdk.EnrollRequest\x1a\x17.unum.gosdk.EnrollReply\x12:\n" +
-	"\x05Renew\x12\x18.unum.gosdk.RenewRequest\x1a\x17.unum.gosdk.EnrollReplyB/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
+	"\bvalid_ms\x18\x02 \x01(\x04R\avalidMsB/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
 
 var (
 	file_unum_gosdk_access_proto_rawDescOnce sync.Once
@@ -491,32 +154,17 @@ func file_unum_gosdk_access_proto_rawDescGZIP() []byte {
 	return file_unum_gosdk_access_proto_rawDescData
 }
 
-var file_unum_gosdk_access_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_unum_gosdk_access_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_unum_gosdk_access_proto_goTypes = []any{
-	(*LogInRequest)(nil),       // 0: unum.gosdk.LogInRequest
-	(*CreateTokenRequest)(nil), // 1: unum.gosdk.CreateTokenRequest
-	(*CreateTokenReply)(nil),   // 2: unum.gosdk.CreateTokenReply
-	(*EnrollRequest)(nil),      // 3: unum.gosdk.EnrollRequest
-	(*RenewRequest)(nil),       // 4: unum.gosdk.RenewRequest
-	(*EnrollReply)(nil),        // 5: unum.gosdk.EnrollReply
-	(*LogInReply)(nil),         // 6: unum.gosdk.LogInReply
-	(*NodeKey)(nil),            // 7: unum.gosdk.NodeKey
+	(*LogInRequest)(nil), // 0: unum.gosdk.LogInRequest
+	(*LogInReply)(nil),   // 1: unum.gosdk.LogInReply
 }
 var file_unum_gosdk_access_proto_depIdxs = []int32{
-	7, // 0: unum.gosdk.EnrollRequest.node:type_name -> unum.gosdk.NodeKey
-	0, // 1: unum.gosdk.Access.LogIn:input_type -> unum.gosdk.LogInRequest
-	1, // 2: unum.gosdk.Access.CreateToken:input_type -> unum.gosdk.CreateTokenRequest
-	3, // 3: unum.gosdk.Access.Enroll:input_type -> unum.gosdk.EnrollRequest
-	4, // 4: unum.gosdk.Access.Renew:input_type -> unum.gosdk.RenewRequest
-	6, // 5: unum.gosdk.Access.LogIn:output_type -> unum.gosdk.LogInReply
-	2, // 6: unum.gosdk.Access.CreateToken:output_type -> unum.gosdk.CreateTokenReply
-	5, // 7: unum.gosdk.Access.Enroll:output_type -> unum.gosdk.EnrollReply
-	5, // 8: unum.gosdk.Access.Renew:output_type -> unum.gosdk.EnrollReply
-	5, // [5:9] is the sub-list for method output_type
-	1, // [1:5] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	0, // [0:0] is the sub-list for method output_type
+	0, // [0:0] is the sub-list for method input_type
+	0, // [0:0] is the sub-list for extension type_name
+	0, // [0:0] is the sub-list for extension extendee
+	0, // [0:0] is the sub-list for field type_name
 }
 
 func init() { file_unum_gosdk_access_proto_init() }
@@ -524,16 +172,15 @@ func file_unum_gosdk_access_proto_init() {
 	if File_unum_gosdk_access_proto != nil {
 		return
 	}
-	file_unum_gosdk_data_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_unum_gosdk_access_proto_rawDesc), len(file_unum_gosdk_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   2,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   0,
 		},
 		GoTypes:           file_unum_gosdk_access_proto_goTypes,
 		DependencyIndexes: file_unum_gosdk_access_proto_depIdxs,

@@ -22,122 +22,6 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-type BackupRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Back up the replica's local state, which may lack recently acknowledged writes. Does not require a quorum.
-	Stale bool `protobuf:"varint,1,opt,name=stale,proto3" json:"stale,omitempty"`
-	// Include the history files. Ignored by version 0.1.0, whose clusters have no history.
-	History       bool `protobuf:"varint,2,opt,name=history,proto3" json:"history,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *BackupRequest) Reset() {
-	*x = BackupRequest{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *BackupRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*BackupRequest) ProtoMessage() {}
-
-func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
-func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *BackupRequest) GetStale() bool {
-	if x != nil {
-		return x.Stale
-	}
-	return false
-}
-
-func (x *BackupRequest) GetHistory() bool {
-	if x != nil {
-		return x.History
-	}
-	return false
-}
-
-type BackupPiece struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Backup metadata as JSON. Set in the first piece only.
-	Header string `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Data   []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
-	// CRC-32 of data.
-	Crc32         uint32 `protobuf:"fixed32,3,opt,name=crc32,proto3" json:"crc32,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *BackupPiece) Reset() {
-	*x = BackupPiece{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *BackupPiece) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*BackupPiece) ProtoMessage() {}
-
-func (x *BackupPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use BackupPiece.ProtoReflect.Descriptor instead.
-func (*BackupPiece) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *BackupPiece) GetHeader() string {
-	if x != nil {
-		return x.Header
-	}
-	return ""
-}
-
-func (x *BackupPiece) GetData() []byte {
-	if x != nil {
-		return x.Data
-	}
-	return nil
-}
-
-func (x *BackupPiece) GetCrc32() uint32 {
-	if x != nil {
-		return x.Crc32
-	}
-	return 0
-}
-
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -146,7 +30,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[2]
+	mi := &file_unum_gosdk_admin_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -158,7 +42,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[2]
+	mi := &file_unum_gosdk_admin_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -171,7 +55,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{2}
+	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{0}
 }
 
 type StatusReply struct {
@@ -208,7 +92,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[3]
+	mi := &file_unum_gosdk_admin_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -220,7 +104,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[3]
+	mi := &file_unum_gosdk_admin_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -233,7 +117,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{3}
+	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *StatusReply) GetClusterId() uint64 {
@@ -358,7 +242,7 @@ type AlertDestinations struct {
 
 func (x *AlertDestinations) Reset() {
 	*x = AlertDestinations{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[4]
+	mi := &file_unum_gosdk_admin_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -370,7 +254,7 @@ func (x *AlertDestinations) String() string {
 func (*AlertDestinations) ProtoMessage() {}
 
 func (x *AlertDestinations) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[4]
+	mi := &file_unum_gosdk_admin_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -383,7 +267,7 @@ func (x *AlertDestinations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlertDestinations.ProtoReflect.Descriptor instead.
 func (*AlertDestinations) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{4}
+	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AlertDestinations) GetIsWorking() map[uint64]bool {
@@ -405,7 +289,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[5]
+	mi := &file_unum_gosdk_admin_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +301,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[5]
+	mi := &file_unum_gosdk_admin_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +314,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{5}
+	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Member) GetId() uint64 {
@@ -454,688 +338,12 @@ func (x *Member) GetRole() string {
 	return ""
 }
 
-type ChangeRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Types that are valid to be assigned to Change:
-	//
-	//	*ChangeRequest_MemberAdd
-	//	*ChangeRequest_MemberPromote
-	//	*ChangeRequest_MemberRemove
-	//	*ChangeRequest_LeaderTransfer
-	//	*ChangeRequest_NodeRemove
-	//	*ChangeRequest_NodesReap
-	//	*ChangeRequest_MemberUpdate
-	//	*ChangeRequest_MemberReplace
-	Change isChangeRequest_Change `protobuf_oneof:"change"`
-	// Client-supplied user name for audit_log. Not used for authentication.
-	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
-	// Set by a replica that forwards the request to the leader. A request is forwarded at most once.
-	Forwarded bool `protobuf:"varint,15,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
-	// Identity of the original caller, such as `user/ann`; empty if authentication is disabled. Trusted only when sent by
-	// a replica.
-	By            string `protobuf:"bytes,16,opt,name=by,proto3" json:"by,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ChangeRequest) Reset() {
-	*x = ChangeRequest{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ChangeRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ChangeRequest) ProtoMessage() {}
-
-func (x *ChangeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ChangeRequest.ProtoReflect.Descriptor instead.
-func (*ChangeRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *ChangeRequest) GetChange() isChangeRequest_Change {
-	if x != nil {
-		return x.Change
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetMemberAdd() *MemberAdd {
-	if x != nil {
-		if x, ok := x.Change.(*ChangeRequest_MemberAdd); ok {
-			return x.MemberAdd
-		}
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetMemberPromote() *MemberPromote {
-	if x != nil {
-		if x, ok := x.Change.(*ChangeRequest_MemberPromote); ok {
-			return x.MemberPromote
-		}
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetMemberRemove() *MemberRemove {
-	if x != nil {
-		if x, ok := x.Change.(*ChangeRequest_MemberRemove); ok {
-			return x.MemberRemove
-		}
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetLeaderTransfer() *LeaderTransfer {
-	if x != nil {
-		if x, ok := x.Change.(*ChangeRequest_LeaderTransfer); ok {
-			return x.LeaderTransfer
-		}
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetNodeRemove() *NodeRemove {
-	if x != nil {
-		if x, ok := x.Change.(*ChangeRequest_NodeRemove); ok {
-			return x.NodeRemove
-		}
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetNodesReap() *NodesReap {
-	if x != nil {
-		if x, ok := x.Change.(*ChangeRequest_NodesReap); ok {
-			return x.NodesReap
-		}
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetMemberUpdate() *MemberUpdate {
-	if x != nil {
-		if x, ok := x.Change.(*ChangeRequest_MemberUpdate); ok {
-			return x.MemberUpdate
-		}
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetMemberReplace() *MemberReplace {
-	if x != nil {
-		if x, ok := x.Change.(*ChangeRequest_MemberReplace); ok {
-			return x.MemberReplace
-		}
-	}
-	return nil
-}
-
-func (x *ChangeRequest) GetUser() string {
-	if x != nil {
-		return x.User
-	}
-	return ""
-}
-
-func (x *ChangeRequest) GetForwarded() bool {
-	if x != nil {
-		return x.Forwarded
-	}
-	return false
-}
-
-func (x *ChangeRequest) GetBy() string {
-	if x != nil {
-		return x.By
-	}
-	return ""
-}
-
-type isChangeRequest_Change interface {
-	isChangeRequest_Change()
-}
-
-type ChangeRequest_MemberAdd struct {
-	MemberAdd *MemberAdd `protobuf:"bytes,1,opt,name=member_add,json=memberAdd,proto3,oneof"`
-}
-
-type ChangeRequest_MemberPromote struct {
-	MemberPromote *MemberPromote `protobuf:"bytes,2,opt,name=member_promote,json=memberPromote,proto3,oneof"`
-}
-
-type ChangeRequest_MemberRemove struct {
-	MemberRemove *MemberRemove `protobuf:"bytes,3,opt,name=member_remove,json=memberRemove,proto3,oneof"`
-}
-
-type ChangeRequest_LeaderTransfer struct {
-	LeaderTransfer *LeaderTransfer `protobuf:"bytes,4,opt,name=leader_transfer,json=leaderTransfer,proto3,oneof"`
-}
-
-type ChangeRequest_NodeRemove struct {
-	NodeRemove *NodeRemove `protobuf:"bytes,5,opt,name=node_remove,json=nodeRemove,proto3,oneof"`
-}
-
-type ChangeRequest_NodesReap struct {
-	NodesReap *NodesReap `protobuf:"bytes,7,opt,name=nodes_reap,json=nodesReap,proto3,oneof"`
-}
-
-type ChangeRequest_MemberUpdate struct {
-	MemberUpdate *MemberUpdate `protobuf:"bytes,8,opt,name=member_update,json=memberUpdate,proto3,oneof"`
-}
-
-type ChangeRequest_MemberReplace struct {
-	MemberReplace *MemberReplace `protobuf:"bytes,9,opt,name=member_replace,json=memberReplace,proto3,oneof"`
-}
-
-func (*ChangeRequest_MemberAdd) isChangeRequest_Change() {}
-
-func (*ChangeRequest_MemberPromote) isChangeRequest_Change() {}
-
-func (*ChangeRequest_MemberRemove) isChangeRequest_Change() {}
-
-func (*ChangeRequest_LeaderTransfer) isChangeRequest_Change() {}
-
-func (*ChangeRequest_NodeRemove) isChangeRequest_Change() {}
-
-func (*ChangeRequest_NodesReap) isChangeRequest_Change() {}
-
-func (*ChangeRequest_MemberUpdate) isChangeRequest_Change() {}
-
-func (*ChangeRequest_MemberReplace) isChangeRequest_Change() {}
-
-// Adds a replica as a learner.
-type MemberAdd struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Addr          string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MemberAdd) Reset() {
-	*x = MemberAdd{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MemberAdd) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MemberAdd) ProtoMessage() {}
-
-func (x *MemberAdd) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MemberAdd.ProtoReflect.Descriptor instead.
-func (*MemberAdd) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *MemberAdd) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *MemberAdd) GetAddr() string {
-	if x != nil {
-		return x.Addr
-	}
-	return ""
-}
-
-// Promotes a learner that has caught up to voter.
-type MemberPromote struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Proceed even if the reachable voters would no longer form a quorum. This can make the cluster unavailable.
-	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MemberPromote) Reset() {
-	*x = MemberPromote{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MemberPromote) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MemberPromote) ProtoMessage() {}
-
-func (x *MemberPromote) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MemberPromote.ProtoReflect.Descriptor instead.
-func (*MemberPromote) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *MemberPromote) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *MemberPromote) GetForce() bool {
-	if x != nil {
-		return x.Force
-	}
-	return false
-}
-
-type MemberRemove struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// See MemberPromote.force.
-	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MemberRemove) Reset() {
-	*x = MemberRemove{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MemberRemove) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MemberRemove) ProtoMessage() {}
-
-func (x *MemberRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MemberRemove.ProtoReflect.Descriptor instead.
-func (*MemberRemove) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *MemberRemove) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *MemberRemove) GetForce() bool {
-	if x != nil {
-		return x.Force
-	}
-	return false
-}
-
-// Changes a member's address.
-type MemberUpdate struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Addr          string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MemberUpdate) Reset() {
-	*x = MemberUpdate{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MemberUpdate) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MemberUpdate) ProtoMessage() {}
-
-func (x *MemberUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MemberUpdate.ProtoReflect.Descriptor instead.
-func (*MemberUpdate) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *MemberUpdate) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *MemberUpdate) GetAddr() string {
-	if x != nil {
-		return x.Addr
-	}
-	return ""
-}
-
-// Promotes the learner `new` and removes the member `old`.
-type MemberReplace struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Old   uint64                 `protobuf:"varint,1,opt,name=old,proto3" json:"old,omitempty"`
-	New   uint64                 `protobuf:"varint,2,opt,name=new,proto3" json:"new,omitempty"`
-	// See MemberPromote.force.
-	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MemberReplace) Reset() {
-	*x = MemberReplace{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[11]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MemberReplace) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MemberReplace) ProtoMessage() {}
-
-func (x *MemberReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[11]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MemberReplace.ProtoReflect.Descriptor instead.
-func (*MemberReplace) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{11}
-}
-
-func (x *MemberReplace) GetOld() uint64 {
-	if x != nil {
-		return x.Old
-	}
-	return 0
-}
-
-func (x *MemberReplace) GetNew() uint64 {
-	if x != nil {
-		return x.New
-	}
-	return 0
-}
-
-func (x *MemberReplace) GetForce() bool {
-	if x != nil {
-		return x.Force
-	}
-	return false
-}
-
-type LeaderTransfer struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Target replica; 0 selects the most up-to-date voter.
-	To            uint64 `protobuf:"varint,1,opt,name=to,proto3" json:"to,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LeaderTransfer) Reset() {
-	*x = LeaderTransfer{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LeaderTransfer) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LeaderTransfer) ProtoMessage() {}
-
-func (x *LeaderTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LeaderTransfer.ProtoReflect.Descriptor instead.
-func (*LeaderTransfer) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *LeaderTransfer) GetTo() uint64 {
-	if x != nil {
-		return x.To
-	}
-	return 0
-}
-
-type NodeRemove struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          *NodeKey               `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *NodeRemove) Reset() {
-	*x = NodeRemove{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[13]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *NodeRemove) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*NodeRemove) ProtoMessage() {}
-
-func (x *NodeRemove) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[13]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use NodeRemove.ProtoReflect.Descriptor instead.
-func (*NodeRemove) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{13}
-}
-
-func (x *NodeRemove) GetNode() *NodeKey {
-	if x != nil {
-		return x.Node
-	}
-	return nil
-}
-
-// Removes all nodes that have been down for longer than down_for_ms.
-type NodesReap struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty matches all node types.
-	NodeType      string `protobuf:"bytes,1,opt,name=node_type,json=nodeType,proto3" json:"node_type,omitempty"`
-	DownForMs     uint64 `protobuf:"varint,2,opt,name=down_for_ms,json=downForMs,proto3" json:"down_for_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *NodesReap) Reset() {
-	*x = NodesReap{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[14]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *NodesReap) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*NodesReap) ProtoMessage() {}
-
-func (x *NodesReap) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[14]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use NodesReap.ProtoReflect.Descriptor instead.
-func (*NodesReap) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{14}
-}
-
-func (x *NodesReap) GetNodeType() string {
-	if x != nil {
-		return x.NodeType
-	}
-	return ""
-}
-
-func (x *NodesReap) GetDownForMs() uint64 {
-	if x != nil {
-		return x.DownForMs
-	}
-	return 0
-}
-
-type ChangeReply struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Human-readable summary of the change.
-	Done          string `protobuf:"bytes,1,opt,name=done,proto3" json:"done,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ChangeReply) Reset() {
-	*x = ChangeReply{}
-	mi := &file_unum_gosdk_admin_proto_msgTypes[15]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ChangeReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ChangeReply) ProtoMessage() {}
-
-func (x *ChangeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_admin_proto_msgTypes[15]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ChangeReply.ProtoReflect.Descriptor instead.
-func (*ChangeReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_admin_proto_rawDescGZIP(), []int{15}
-}
-
-func (x *ChangeReply) GetDone() string {
-	if x != nil {
-		return x.Done
-	}
-	return ""
-}
-
 var File_unum_gosdk_admin_proto protoreflect.FileDescriptor
 
 const file_unum_gosdk_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x16unum/gosdk/admin.proto\x12\n" +
-	"unum.gosdk\x1a\x15unum/gosdk/data.proto\"?\n" +
-	"\rBackupRequest\x12\x14\n" +
-	"\x05stale\x18\x01 \x01(\bR\x05stale\x12\x18\n" +
-	"\ahistory\x18\x02 \x01(\bR\ahistory\"O\n" +
-	"\vBackupPiece\x12\x16\n" +
-	"\x06header\x18\x01 \x01(\tR\x06header\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\x12\x14\n" +
-	"\x05crc32\x18\x03 \x01(\aR\x05crc32\"\x0f\n" +
+	"unum.gosdk\"\x0f\n" +
 	"\rStatusRequest\"\xab\x04\n" +
 	"\vStatusReply\x12\x1d\n" +
 	"\n" +
@@ -1168,53 +376,7 @@ const file_unum_gosdk_admin_proto_rawDesc = "" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x12\n" +
-	"\x04role\x18\x03 \x01(\tR\x04role\"\xd7\x04\n" +
-	"\rChangeRequest\x126\n" +
-	"\n" +
-	"member_add\x18\x01 \x01(\v2\x15.unum.gosdk.MemberAddH\x00R\tmemberAdd\x12B\n" +
-	"\x0emember_promote\x18\x02 \x01(\v2\x19.unum.gosdk.MemberPromoteH\x00R\rmemberPromote\x12?\n" +
-	"\rmember_remove\x18\x03 \x01(\v2\x18.unum.gosdk.MemberRemoveH\x00R\fmemberRemove\x12E\n" +
-	"\x0fleader_transfer\x18\x04 \x01(\v2\x1a.unum.gosdk.LeaderTransferH\x00R\x0eleaderTransfer\x129\n" +
-	"\vnode_remove\x18\x05 \x01(\v2\x16.unum.gosdk.NodeRemoveH\x00R\n" +
-	"nodeRemove\x126\n" +
-	"\n" +
-	"nodes_reap\x18\a \x01(\v2\x15.unum.gosdk.NodesReapH\x00R\tnodesReap\x12?\n" +
-	"\rmember_update\x18\b \x01(\v2\x18.unum.gosdk.MemberUpdateH\x00R\fmemberUpdate\x12B\n" +
-	"\x0emember_replace\x18\t \x01(\v2\x19.unum.gosdk.MemberReplaceH\x00R\rmemberReplace\x12\x12\n" +
-	"\x04user\x18\x06 \x01(\tR\x04user\x12\x1c\n" +
-	"\tforwarded\x18\x0f \x01(\bR\tforwarded\x12\x0e\n" +
-	"\x02by\x18\x10 \x01(\tR\x02byB\b\n" +
-	"\x06change\"/\n" +
-	"\tMemberAdd\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
-	"\x04addr\x18\x02 \x01(\tR\x04addr\"5\n" +
-	"\rMemberPromote\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"4\n" +
-	"\fMemberRemove\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"2\n" +
-	"\fMemberUpdate\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
-	"\x04addr\x18\x02 \x01(\tR\x04addr\"I\n" +
-	"\rMemberReplace\x12\x10\n" +
-	"\x03old\x18\x01 \x01(\x04R\x03old\x12\x10\n" +
-	"\x03new\x18\x02 \x01(\x04R\x03new\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\" \n" +
-	"\x0eLeaderTransfer\x12\x0e\n" +
-	"\x02to\x18\x01 \x01(\x04R\x02to\"5\n" +
-	"\n" +
-	"NodeRemove\x12'\n" +
-	"\x04node\x18\x01 \x01(\v2\x13.unum.gosdk.NodeKeyR\x04node\"H\n" +
-	"\tNodesReap\x12\x1b\n" +
-	"\tnode_type\x18\x01 \x01(\tR\bnodeType\x12\x1e\n" +
-	"\vdown_for_ms\x18\x02 \x01(\x04R\tdownForMs\"!\n" +
-	"\vChangeReply\x12\x12\n" +
-	"\x04done\x18\x01 \x01(\tR\x04done2\xc3\x01\n" +
-	"\x05Admin\x12<\n" +
-	"\x06Status\x12\x19.unum.gosdk.StatusRequest\x1a\x17.unum.gosdk.StatusReply\x12<\n" +
-	"\x06Change\x12\x19.unum.gosdk.ChangeRequest\x1a\x17.unum.gosdk.ChangeReply\x12>\n" +
-	"\x06Backup\x12\x19.unum.gosdk.BackupRequest\x1a\x17.unum.gosdk.BackupPiece0\x01B/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
+	"\x04role\x18\x03 \x01(\tR\x04roleB/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
 
 var (
 	file_unum_gosdk_admin_proto_rawDescOnce sync.Once
@@ -1228,51 +390,23 @@ func file_unum_gosdk_admin_proto_rawDescGZIP() []byte {
 	return file_unum_gosdk_admin_proto_rawDescData
 }
 
-var file_unum_gosdk_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_unum_gosdk_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_unum_gosdk_admin_proto_goTypes = []any{
-	(*BackupRequest)(nil),     // 0: unum.gosdk.BackupRequest
-	(*BackupPiece)(nil),       // 1: unum.gosdk.BackupPiece
-	(*StatusRequest)(nil),     // 2: unum.gosdk.StatusRequest
-	(*StatusReply)(nil),       // 3: unum.gosdk.StatusReply
-	(*AlertDestinations)(nil), // 4: unum.gosdk.AlertDestinations
-	(*Member)(nil),            // 5: unum.gosdk.Member
-	(*ChangeRequest)(nil),     // 6: unum.gosdk.ChangeRequest
-	(*MemberAdd)(nil),         // 7: unum.gosdk.MemberAdd
-	(*MemberPromote)(nil),     // 8: unum.gosdk.MemberPromote
-	(*MemberRemove)(nil),      // 9: unum.gosdk.MemberRemove
-	(*MemberUpdate)(nil),      // 10: unum.gosdk.MemberUpdate
-	(*MemberReplace)(nil),     // 11: unum.gosdk.MemberReplace
-	(*LeaderTransfer)(nil),    // 12: unum.gosdk.LeaderTransfer
-	(*NodeRemove)(nil),        // 13: unum.gosdk.NodeRemove
-	(*NodesReap)(nil),         // 14: unum.gosdk.NodesReap
-	(*ChangeReply)(nil),       // 15: unum.gosdk.ChangeReply
-	nil,                       // 16: unum.gosdk.AlertDestinations.IsWorkingEntry
-	(*NodeKey)(nil),           // 17: unum.gosdk.NodeKey
+	(*StatusRequest)(nil),     // 0: unum.gosdk.StatusRequest
+	(*StatusReply)(nil),       // 1: unum.gosdk.StatusReply
+	(*AlertDestinations)(nil), // 2: unum.gosdk.AlertDestinations
+	(*Member)(nil),            // 3: unum.gosdk.Member
+	nil,                       // 4: unum.gosdk.AlertDestinations.IsWorkingEntry
 }
 var file_unum_gosdk_admin_proto_depIdxs = []int32{
-	5,  // 0: unum.gosdk.StatusReply.members:type_name -> unum.gosdk.Member
-	4,  // 1: unum.gosdk.StatusReply.alert_destinations:type_name -> unum.gosdk.AlertDestinations
-	16, // 2: unum.gosdk.AlertDestinations.is_working:type_name -> unum.gosdk.AlertDestinations.IsWorkingEntry
-	7,  // 3: unum.gosdk.ChangeRequest.member_add:type_name -> unum.gosdk.MemberAdd
-	8,  // 4: unum.gosdk.ChangeRequest.member_promote:type_name -> unum.gosdk.MemberPromote
-	9,  // 5: unum.gosdk.ChangeRequest.member_remove:type_name -> unum.gosdk.MemberRemove
-	12, // 6: unum.gosdk.ChangeRequest.leader_transfer:type_name -> unum.gosdk.LeaderTransfer
-	13, // 7: unum.gosdk.ChangeRequest.node_remove:type_name -> unum.gosdk.NodeRemove
-	14, // 8: unum.gosdk.ChangeRequest.nodes_reap:type_name -> unum.gosdk.NodesReap
-	10, // 9: unum.gosdk.ChangeRequest.member_update:type_name -> unum.gosdk.MemberUpdate
-	11, // 10: unum.gosdk.ChangeRequest.member_replace:type_name -> unum.gosdk.MemberReplace
-	17, // 11: unum.gosdk.NodeRemove.node:type_name -> unum.gosdk.NodeKey
-	2,  // 12: unum.gosdk.Admin.Status:input_type -> unum.gosdk.StatusRequest
-	6,  // 13: unum.gosdk.Admin.Change:input_type -> unum.gosdk.ChangeRequest
-	0,  // 14: unum.gosdk.Admin.Backup:input_type -> unum.gosdk.BackupRequest
-	3,  // 15: unum.gosdk.Admin.Status:output_type -> unum.gosdk.StatusReply
-	15, // 16: unum.gosdk.Admin.Change:output_type -> unum.gosdk.ChangeReply
-	1,  // 17: unum.gosdk.Admin.Backup:output_type -> unum.gosdk.BackupPiece
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	3, // 0: unum.gosdk.StatusReply.members:type_name -> unum.gosdk.Member
+	2, // 1: unum.gosdk.StatusReply.alert_destinations:type_name -> unum.gosdk.AlertDestinations
+	4, // 2: unum.gosdk.AlertDestinations.is_working:type_name -> unum.gosdk.AlertDestinations.IsWorkingEntry
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_unum_gosdk_admin_proto_init() }
@@ -1280,27 +414,16 @@ func file_unum_gosdk_admin_proto_init() {
 	if File_unum_gosdk_admin_proto != nil {
 		return
 	}
-	file_unum_gosdk_data_proto_init()
-	file_unum_gosdk_admin_proto_msgTypes[3].OneofWrappers = []any{}
-	file_unum_gosdk_admin_proto_msgTypes[6].OneofWrappers = []any{
-		(*ChangeRequest_MemberAdd)(nil),
-		(*ChangeRequest_MemberPromote)(nil),
-		(*ChangeRequest_MemberRemove)(nil),
-		(*ChangeRequest_LeaderTransfer)(nil),
-		(*ChangeRequest_NodeRemove)(nil),
-		(*ChangeRequest_NodesReap)(nil),
-		(*ChangeRequest_MemberUpdate)(nil),
-		(*ChangeRequest_MemberReplace)(nil),
-	}
+	file_unum_gosdk_admin_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_unum_gosdk_admin_proto_rawDesc), len(file_unum_gosdk_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   5,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   0,
 		},
 		GoTypes:           file_unum_gosdk_admin_proto_goTypes,
 		DependencyIndexes: file_unum_gosdk_admin_proto_depIdxs,

@@ -821,12 +821,7 @@ const file_unum_gosdk_config_proto_rawDesc = "" +
 	"\x16CONFIG_OUTCOME_APPLIED\x10\x01\x12 \n" +
 	"\x1cCONFIG_OUTCOME_NEEDS_RESTART\x10\x02\x12\x19\n" +
 	"\x15CONFIG_OUTCOME_FAILED\x10\x03\x12\x1b\n" +
-	"\x17CONFIG_OUTCOME_REJECTED\x10\x042\x98\x01\n" +
-	"\x06Config\x12D\n" +
-	"\x05Watch\x12\x1e.unum.gosdk.ConfigWatchRequest\x1a\x19.unum.gosdk.ConfigDesired0\x01\x12H\n" +
-	"\x06Report\x12\x1f.unum.gosdk.ConfigReportRequest\x1a\x1d.unum.gosdk.ConfigReportReply2J\n" +
-	"\bSettings\x12>\n" +
-	"\x04Read\x12\x1b.unum.gosdk.SettingsRequest\x1a\x19.unum.gosdk.SettingsReplyB/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
+	"\x17CONFIG_OUTCOME_REJECTED\x10\x04B/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
 
 var (
 	file_unum_gosdk_config_proto_rawDescOnce sync.Once
@@ -865,14 +860,8 @@ var file_unum_gosdk_config_proto_depIdxs = []int32{
 	7,  // 6: unum.gosdk.ConfigReportRequest.reports:type_name -> unum.gosdk.ConfigReport
 	0,  // 7: unum.gosdk.ConfigReport.outcome:type_name -> unum.gosdk.ConfigOutcome
 	8,  // 8: unum.gosdk.ConfigReport.details:type_name -> unum.gosdk.ConfigReportDetails
-	3,  // 9: unum.gosdk.Config.Watch:input_type -> unum.gosdk.ConfigWatchRequest
-	6,  // 10: unum.gosdk.Config.Report:input_type -> unum.gosdk.ConfigReportRequest
-	1,  // 11: unum.gosdk.Settings.Read:input_type -> unum.gosdk.SettingsRequest
-	4,  // 12: unum.gosdk.Config.Watch:output_type -> unum.gosdk.ConfigDesired
-	9,  // 13: unum.gosdk.Config.Report:output_type -> unum.gosdk.ConfigReportReply
-	2,  // 14: unum.gosdk.Settings.Read:output_type -> unum.gosdk.SettingsReply
-	12, // [12:15] is the sub-list for method output_type
-	9,  // [9:12] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
 	9,  // [9:9] is the sub-list for extension type_name
 	9,  // [9:9] is the sub-list for extension extendee
 	0,  // [0:9] is the sub-list for field type_name
@@ -894,7 +883,7 @@ func file_unum_gosdk_config_proto_init() {
 			NumEnums:      1,
 			NumMessages:   9,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   0,
 		},
 		GoTypes:           file_unum_gosdk_config_proto_goTypes,
 		DependencyIndexes: file_unum_gosdk_config_proto_depIdxs,

@@ -82,299 +82,6 @@ func (PushUnavailableReason) EnumDescriptor() ([]byte, []int) {
 	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{0}
 }
 
-type DescribeRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The caller must be allowed to push as this node.
-	Node          *NodeKey `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Table         string   `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DescribeRequest) Reset() {
-	*x = DescribeRequest{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[0]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DescribeRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DescribeRequest) ProtoMessage() {}
-
-func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[0]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
-func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{0}
-}
-
-func (x *DescribeRequest) GetNode() *NodeKey {
-	if x != nil {
-		return x.Node
-	}
-	return nil
-}
-
-func (x *DescribeRequest) GetTable() string {
-	if x != nil {
-		return x.Table
-	}
-	return ""
-}
-
-type DescribeReply struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset if the node does not exist.
-	Node *NodeDescription `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Empty if the table does not exist.
-	Columns []*DescribedColumn `protobuf:"bytes,2,rep,name=columns,proto3" json:"columns,omitempty"`
-	// The revision of the node's last complete push of the table; 0 if it has none.
-	Revision uint64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	// The number of the node's rows, if they were appended; otherwise 0.
-	AppendedRows  uint64 `protobuf:"varint,4,opt,name=appended_rows,json=appendedRows,proto3" json:"appended_rows,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DescribeReply) Reset() {
-	*x = DescribeReply{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[1]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DescribeReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DescribeReply) ProtoMessage() {}
-
-func (x *DescribeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[1]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DescribeReply.ProtoReflect.Descriptor instead.
-func (*DescribeReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{1}
-}
-
-func (x *DescribeReply) GetNode() *NodeDescription {
-	if x != nil {
-		return x.Node
-	}
-	return nil
-}
-
-func (x *DescribeReply) GetColumns() []*DescribedColumn {
-	if x != nil {
-		return x.Columns
-	}
-	return nil
-}
-
-func (x *DescribeReply) GetRevision() uint64 {
-	if x != nil {
-		return x.Revision
-	}
-	return 0
-}
-
-func (x *DescribeReply) GetAppendedRows() uint64 {
-	if x != nil {
-		return x.AppendedRows
-	}
-	return 0
-}
-
-type DescribedColumn struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Column *Column                `protobuf:"bytes,1,opt,name=column,proto3" json:"column,omitempty"`
-	// False while the column has held only NULL.
-	HasType bool `protobuf:"varint,2,opt,name=has_type,json=hasType,proto3" json:"has_type,omitempty"`
-	// Whether the node has values in it.
-	IsOwn         bool `protobuf:"varint,3,opt,name=is_own,json=isOwn,proto3" json:"is_own,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DescribedColumn) Reset() {
-	*x = DescribedColumn{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DescribedColumn) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DescribedColumn) ProtoMessage() {}
-
-func (x *DescribedColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DescribedColumn.ProtoReflect.Descriptor instead.
-func (*DescribedColumn) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *DescribedColumn) GetColumn() *Column {
-	if x != nil {
-		return x.Column
-	}
-	return nil
-}
-
-func (x *DescribedColumn) GetHasType() bool {
-	if x != nil {
-		return x.HasType
-	}
-	return false
-}
-
-func (x *DescribedColumn) GetIsOwn() bool {
-	if x != nil {
-		return x.IsOwn
-	}
-	return false
-}
-
-type TextColumnsRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The caller must be allowed to push as this node.
-	Node          *NodeKey `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Table         string   `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
-	Columns       []string `protobuf:"bytes,3,rep,name=columns,proto3" json:"columns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TextColumnsRequest) Reset() {
-	*x = TextColumnsRequest{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[3]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TextColumnsRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TextColumnsRequest) ProtoMessage() {}
-
-func (x *TextColumnsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[3]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TextColumnsRequest.ProtoReflect.Descriptor instead.
-func (*TextColumnsRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{3}
-}
-
-func (x *TextColumnsRequest) GetNode() *NodeKey {
-	if x != nil {
-		return x.Node
-	}
-	return nil
-}
-
-func (x *TextColumnsRequest) GetTable() string {
-	if x != nil {
-		return x.Table
-	}
-	return ""
-}
-
-func (x *TextColumnsRequest) GetColumns() []string {
-	if x != nil {
-		return x.Columns
-	}
-	return nil
-}
-
-type TextColumnsReply struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty if the table does not exist.
-	Columns       []string `protobuf:"bytes,1,rep,name=columns,proto3" json:"columns,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TextColumnsReply) Reset() {
-	*x = TextColumnsReply{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TextColumnsReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TextColumnsReply) ProtoMessage() {}
-
-func (x *TextColumnsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TextColumnsReply.ProtoReflect.Descriptor instead.
-func (*TextColumnsReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *TextColumnsReply) GetColumns() []string {
-	if x != nil {
-		return x.Columns
-	}
-	return nil
-}
-
 // Distinguishes publishers that use the same node name.
 type Instance struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -393,7 +100,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[5]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +112,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[5]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +125,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{5}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Instance) GetId() string {
@@ -471,7 +178,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[6]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +190,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[6]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +203,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{6}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *RegisterRequest) GetNode() *NodeKey {
@@ -543,7 +250,7 @@ type RegisterReply struct {
 
 func (x *RegisterReply) Reset() {
 	*x = RegisterReply{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[7]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -555,7 +262,7 @@ func (x *RegisterReply) String() string {
 func (*RegisterReply) ProtoMessage() {}
 
 func (x *RegisterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[7]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -568,7 +275,7 @@ func (x *RegisterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterReply.ProtoReflect.Descriptor instead.
 func (*RegisterReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{7}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *RegisterReply) GetResult() isRegisterReply_Result {
@@ -651,7 +358,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[8]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -663,7 +370,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[8]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -676,7 +383,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{8}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ReleaseRequest) GetNode() *NodeKey {
@@ -722,7 +429,7 @@ type PresenceRequest struct {
 
 func (x *PresenceRequest) Reset() {
 	*x = PresenceRequest{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[9]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +441,7 @@ func (x *PresenceRequest) String() string {
 func (*PresenceRequest) ProtoMessage() {}
 
 func (x *PresenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[9]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +454,7 @@ func (x *PresenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PresenceRequest.ProtoReflect.Descriptor instead.
 func (*PresenceRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{9}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PresenceRequest) GetNode() *NodeKey {
@@ -788,7 +495,7 @@ type PresenceReply struct {
 
 func (x *PresenceReply) Reset() {
 	*x = PresenceReply{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[10]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -800,7 +507,7 @@ func (x *PresenceReply) String() string {
 func (*PresenceReply) ProtoMessage() {}
 
 func (x *PresenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[10]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -813,7 +520,7 @@ func (x *PresenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PresenceReply.ProtoReflect.Descriptor instead.
 func (*PresenceReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{10}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PresenceReply) GetWatched() bool {
@@ -835,7 +542,7 @@ type ReleaseReply struct {
 
 func (x *ReleaseReply) Reset() {
 	*x = ReleaseReply{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[11]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -847,7 +554,7 @@ func (x *ReleaseReply) String() string {
 func (*ReleaseReply) ProtoMessage() {}
 
 func (x *ReleaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[11]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -860,7 +567,7 @@ func (x *ReleaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseReply.ProtoReflect.Descriptor instead.
 func (*ReleaseReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{11}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReleaseReply) GetReleased() bool {
@@ -905,7 +612,7 @@ type TableSnapshot struct {
 
 func (x *TableSnapshot) Reset() {
 	*x = TableSnapshot{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[12]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +624,7 @@ func (x *TableSnapshot) String() string {
 func (*TableSnapshot) ProtoMessage() {}
 
 func (x *TableSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[12]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +637,7 @@ func (x *TableSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableSnapshot.ProtoReflect.Descriptor instead.
 func (*TableSnapshot) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{12}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TableSnapshot) GetSchema() *TableSchema {
@@ -1003,7 +710,7 @@ type Kept struct {
 
 func (x *Kept) Reset() {
 	*x = Kept{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[13]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +722,7 @@ func (x *Kept) String() string {
 func (*Kept) ProtoMessage() {}
 
 func (x *Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[13]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +735,7 @@ func (x *Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Kept.ProtoReflect.Descriptor instead.
 func (*Kept) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{13}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Kept) GetRows() uint64 {
@@ -1082,7 +789,7 @@ type Push struct {
 
 func (x *Push) Reset() {
 	*x = Push{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[14]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1094,7 +801,7 @@ func (x *Push) String() string {
 func (*Push) ProtoMessage() {}
 
 func (x *Push) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[14]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1107,7 +814,7 @@ func (x *Push) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Push.ProtoReflect.Descriptor instead.
 func (*Push) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{14}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Push) GetNode() *NodeDescription {
@@ -1180,50 +887,6 @@ func (x *Push) GetUrgent() bool {
 	return false
 }
 
-type TableDeltas struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Deltas        []*TableDelta          `protobuf:"bytes,1,rep,name=deltas,proto3" json:"deltas,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TableDeltas) Reset() {
-	*x = TableDeltas{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[15]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TableDeltas) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TableDeltas) ProtoMessage() {}
-
-func (x *TableDeltas) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[15]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TableDeltas.ProtoReflect.Descriptor instead.
-func (*TableDeltas) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{15}
-}
-
-func (x *TableDeltas) GetDeltas() []*TableDelta {
-	if x != nil {
-		return x.Deltas
-	}
-	return nil
-}
-
 // A table snapshot, expressed as changes to the rows of an earlier push (the base). If the catalog no longer has the
 // base, or the changes need a new column or another column type, nothing is applied and the reply is ROWS_NEEDED.
 // The base and the result are limited to 100,000 rows and 12 MiB.
@@ -1254,7 +917,7 @@ type TableDelta struct {
 
 func (x *TableDelta) Reset() {
 	*x = TableDelta{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[16]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +929,7 @@ func (x *TableDelta) String() string {
 func (*TableDelta) ProtoMessage() {}
 
 func (x *TableDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[16]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +942,7 @@ func (x *TableDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableDelta.ProtoReflect.Descriptor instead.
 func (*TableDelta) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{16}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TableDelta) GetTable() string {
@@ -1339,7 +1002,7 @@ type ColumnDelta struct {
 
 func (x *ColumnDelta) Reset() {
 	*x = ColumnDelta{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[17]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1014,7 @@ func (x *ColumnDelta) String() string {
 func (*ColumnDelta) ProtoMessage() {}
 
 func (x *ColumnDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[17]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1027,7 @@ func (x *ColumnDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ColumnDelta.ProtoReflect.Descriptor instead.
 func (*ColumnDelta) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{17}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ColumnDelta) GetName() string {
@@ -1396,7 +1059,7 @@ type UnchangedTable struct {
 
 func (x *UnchangedTable) Reset() {
 	*x = UnchangedTable{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[18]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1071,7 @@ func (x *UnchangedTable) String() string {
 func (*UnchangedTable) ProtoMessage() {}
 
 func (x *UnchangedTable) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[18]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1084,7 @@ func (x *UnchangedTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnchangedTable.ProtoReflect.Descriptor instead.
 func (*UnchangedTable) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{18}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UnchangedTable) GetTable() string {
@@ -1455,7 +1118,7 @@ type TableRefused struct {
 
 func (x *TableRefused) Reset() {
 	*x = TableRefused{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[19]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1130,7 @@ func (x *TableRefused) String() string {
 func (*TableRefused) ProtoMessage() {}
 
 func (x *TableRefused) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[19]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1143,7 @@ func (x *TableRefused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRefused.ProtoReflect.Descriptor instead.
 func (*TableRefused) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{19}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TableRefused) GetTable() string {
@@ -1517,7 +1180,7 @@ type PushReply struct {
 
 func (x *PushReply) Reset() {
 	*x = PushReply{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[20]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1529,7 +1192,7 @@ func (x *PushReply) String() string {
 func (*PushReply) ProtoMessage() {}
 
 func (x *PushReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[20]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1542,7 +1205,7 @@ func (x *PushReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushReply.ProtoReflect.Descriptor instead.
 func (*PushReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{20}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PushReply) GetSequence() uint64 {
@@ -1639,7 +1302,7 @@ type PushAccepted struct {
 
 func (x *PushAccepted) Reset() {
 	*x = PushAccepted{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[21]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1314,7 @@ func (x *PushAccepted) String() string {
 func (*PushAccepted) ProtoMessage() {}
 
 func (x *PushAccepted) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[21]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1327,7 @@ func (x *PushAccepted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushAccepted.ProtoReflect.Descriptor instead.
 func (*PushAccepted) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{21}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PushAccepted) GetRevision() uint64 {
@@ -1707,7 +1370,7 @@ type PushRefused struct {
 
 func (x *PushRefused) Reset() {
 	*x = PushRefused{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[22]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1382,7 @@ func (x *PushRefused) String() string {
 func (*PushRefused) ProtoMessage() {}
 
 func (x *PushRefused) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[22]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1395,7 @@ func (x *PushRefused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushRefused.ProtoReflect.Descriptor instead.
 func (*PushRefused) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{22}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PushRefused) GetMessage() string {
@@ -1760,7 +1423,7 @@ type PushUnavailable struct {
 
 func (x *PushUnavailable) Reset() {
 	*x = PushUnavailable{}
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[23]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +1435,7 @@ func (x *PushUnavailable) String() string {
 func (*PushUnavailable) ProtoMessage() {}
 
 func (x *PushUnavailable) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_ingest_proto_msgTypes[23]
+	mi := &file_unum_gosdk_ingest_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +1448,7 @@ func (x *PushUnavailable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushUnavailable.ProtoReflect.Descriptor instead.
 func (*PushUnavailable) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{23}
+	return file_unum_gosdk_ingest_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PushUnavailable) GetMessage() string {
@@ -1814,25 +1477,7 @@ var File_unum_gosdk_ingest_proto protoreflect.FileDescriptor
 const file_unum_gosdk_ingest_proto_rawDesc = "" +
 	"\n" +
 	"\x17unum/gosdk/ingest.proto\x12\n" +
-	"unum.gosdk\x1a\x15unum/gosdk/data.proto\"P\n" +
-	"\x0fDescribeRequest\x12'\n" +
-	"\x04node\x18\x01 \x01(\v2\x13.unum.gosdk.NodeKeyR\x04node\x12\x14\n" +
-	"\x05table\x18\x02 \x01(\tR\x05table\"\xb8\x01\n" +
-	"\rDescribeReply\x12/\n" +
-	"\x04node\x18\x01 \x01(\v2\x1b.unum.gosdk.NodeDescriptionR\x04node\x125\n" +
-	"\acolumns\x18\x02 \x03(\v2\x1b.unum.gosdk.DescribedColumnR\acolumns\x12\x1a\n" +
-	"\brevision\x18\x03 \x01(\x04R\brevision\x12#\n" +
-	"\rappended_rows\x18\x04 \x01(\x04R\fappendedRows\"o\n" +
-	"\x0fDescribedColumn\x12*\n" +
-	"\x06column\x18\x01 \x01(\v2\x12.unum.gosdk.ColumnR\x06column\x12\x19\n" +
-	"\bhas_type\x18\x02 \x01(\bR\ahasType\x12\x15\n" +
-	"\x06is_own\x18\x03 \x01(\bR\x05isOwn\"m\n" +
-	"\x12TextColumnsRequest\x12'\n" +
-	"\x04node\x18\x01 \x01(\v2\x13.unum.gosdk.NodeKeyR\x04node\x12\x14\n" +
-	"\x05table\x18\x02 \x01(\tR\x05table\x12\x18\n" +
-	"\acolumns\x18\x03 \x03(\tR\acolumns\",\n" +
-	"\x10TextColumnsReply\x12\x18\n" +
-	"\acolumns\x18\x01 \x03(\tR\acolumns\"v\n" +
+	"unum.gosdk\x1a\x15unum/gosdk/data.proto\"v\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x0e\n" +
@@ -1892,9 +1537,7 @@ const file_unum_gosdk_ingest_proto_rawDesc = "" +
 	"\x06deltas\x18\b \x03(\v2\x16.unum.gosdk.TableDeltaR\x06deltas\x12+\n" +
 	"\x11compressed_deltas\x18\t \x01(\fR\x10compressedDeltas\x12\x16\n" +
 	"\x06urgent\x18\n" +
-	" \x01(\bR\x06urgent\"=\n" +
-	"\vTableDeltas\x12.\n" +
-	"\x06deltas\x18\x01 \x03(\v2\x16.unum.gosdk.TableDeltaR\x06deltas\"\xdf\x01\n" +
+	" \x01(\bR\x06urgent\"\xdf\x01\n" +
 	"\n" +
 	"TableDelta\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12#\n" +
@@ -1941,15 +1584,7 @@ const file_unum_gosdk_ingest_proto_rawDesc = "" +
 	"#PUSH_UNAVAILABLE_REASON_NOT_WRITTEN\x10\x01\x12+\n" +
 	"'PUSH_UNAVAILABLE_REASON_OUTCOME_UNKNOWN\x10\x02\x12.\n" +
 	"*PUSH_UNAVAILABLE_REASON_RESOURCE_EXHAUSTED\x10\x03\x12'\n" +
-	"#PUSH_UNAVAILABLE_REASON_ROWS_NEEDED\x10\x042\x8d\x02\n" +
-	"\x06Ingest\x126\n" +
-	"\aPublish\x12\x10.unum.gosdk.Push\x1a\x15.unum.gosdk.PushReply(\x010\x01\x12B\n" +
-	"\bRegister\x12\x1b.unum.gosdk.RegisterRequest\x1a\x19.unum.gosdk.RegisterReply\x12?\n" +
-	"\aRelease\x12\x1a.unum.gosdk.ReleaseRequest\x1a\x18.unum.gosdk.ReleaseReply\x12F\n" +
-	"\bPresence\x12\x1b.unum.gosdk.PresenceRequest\x1a\x19.unum.gosdk.PresenceReply(\x010\x012\x9d\x01\n" +
-	"\x06Tables\x12O\n" +
-	"\x0fFindTextColumns\x12\x1e.unum.gosdk.TextColumnsRequest\x1a\x1c.unum.gosdk.TextColumnsReply\x12B\n" +
-	"\bDescribe\x12\x1b.unum.gosdk.DescribeRequest\x1a\x19.unum.gosdk.DescribeReplyB/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
+	"#PUSH_UNAVAILABLE_REASON_ROWS_NEEDED\x10\x04B/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
 
 var (
 	file_unum_gosdk_ingest_proto_rawDescOnce sync.Once
@@ -1964,81 +1599,56 @@ func file_unum_gosdk_ingest_proto_rawDescGZIP() []byte {
 }
 
 var file_unum_gosdk_ingest_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_unum_gosdk_ingest_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_unum_gosdk_ingest_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_unum_gosdk_ingest_proto_goTypes = []any{
 	(PushUnavailableReason)(0), // 0: unum.gosdk.PushUnavailableReason
-	(*DescribeRequest)(nil),    // 1: unum.gosdk.DescribeRequest
-	(*DescribeReply)(nil),      // 2: unum.gosdk.DescribeReply
-	(*DescribedColumn)(nil),    // 3: unum.gosdk.DescribedColumn
-	(*TextColumnsRequest)(nil), // 4: unum.gosdk.TextColumnsRequest
-	(*TextColumnsReply)(nil),   // 5: unum.gosdk.TextColumnsReply
-	(*Instance)(nil),           // 6: unum.gosdk.Instance
-	(*RegisterRequest)(nil),    // 7: unum.gosdk.RegisterRequest
-	(*RegisterReply)(nil),      // 8: unum.gosdk.RegisterReply
-	(*ReleaseRequest)(nil),     // 9: unum.gosdk.ReleaseRequest
-	(*PresenceRequest)(nil),    // 10: unum.gosdk.PresenceRequest
-	(*PresenceReply)(nil),      // 11: unum.gosdk.PresenceReply
-	(*ReleaseReply)(nil),       // 12: unum.gosdk.ReleaseReply
-	(*TableSnapshot)(nil),      // 13: unum.gosdk.TableSnapshot
-	(*Kept)(nil),               // 14: unum.gosdk.Kept
-	(*Push)(nil),               // 15: unum.gosdk.Push
-	(*TableDeltas)(nil),        // 16: unum.gosdk.TableDeltas
-	(*TableDelta)(nil),         // 17: unum.gosdk.TableDelta
-	(*ColumnDelta)(nil),        // 18: unum.gosdk.ColumnDelta
-	(*UnchangedTable)(nil),     // 19: unum.gosdk.UnchangedTable
-	(*TableRefused)(nil),       // 20: unum.gosdk.TableRefused
-	(*PushReply)(nil),          // 21: unum.gosdk.PushReply
-	(*PushAccepted)(nil),       // 22: unum.gosdk.PushAccepted
-	(*PushRefused)(nil),        // 23: unum.gosdk.PushRefused
-	(*PushUnavailable)(nil),    // 24: unum.gosdk.PushUnavailable
-	(*NodeKey)(nil),            // 25: unum.gosdk.NodeKey
-	(*NodeDescription)(nil),    // 26: unum.gosdk.NodeDescription
-	(*Column)(nil),             // 27: unum.gosdk.Column
-	(*TableSchema)(nil),        // 28: unum.gosdk.TableSchema
-	(*Row)(nil),                // 29: unum.gosdk.Row
+	(*Instance)(nil),           // 1: unum.gosdk.Instance
+	(*RegisterRequest)(nil),    // 2: unum.gosdk.RegisterRequest
+	(*RegisterReply)(nil),      // 3: unum.gosdk.RegisterReply
+	(*ReleaseRequest)(nil),     // 4: unum.gosdk.ReleaseRequest
+	(*PresenceRequest)(nil),    // 5: unum.gosdk.PresenceRequest
+	(*PresenceReply)(nil),      // 6: unum.gosdk.PresenceReply
+	(*ReleaseReply)(nil),       // 7: unum.gosdk.ReleaseReply
+	(*TableSnapshot)(nil),      // 8: unum.gosdk.TableSnapshot
+	(*Kept)(nil),               // 9: unum.gosdk.Kept
+	(*Push)(nil),               // 10: unum.gosdk.Push
+	(*TableDelta)(nil),         // 11: unum.gosdk.TableDelta
+	(*ColumnDelta)(nil),        // 12: unum.gosdk.ColumnDelta
+	(*UnchangedTable)(nil),     // 13: unum.gosdk.UnchangedTable
+	(*TableRefused)(nil),       // 14: unum.gosdk.TableRefused
+	(*PushReply)(nil),          // 15: unum.gosdk.PushReply
+	(*PushAccepted)(nil),       // 16: unum.gosdk.PushAccepted
+	(*PushRefused)(nil),        // 17: unum.gosdk.PushRefused
+	(*PushUnavailable)(nil),    // 18: unum.gosdk.PushUnavailable
+	(*NodeKey)(nil),            // 19: unum.gosdk.NodeKey
+	(*TableSchema)(nil),        // 20: unum.gosdk.TableSchema
+	(*Row)(nil),                // 21: unum.gosdk.Row
+	(*NodeDescription)(nil),    // 22: unum.gosdk.NodeDescription
 }
 var file_unum_gosdk_ingest_proto_depIdxs = []int32{
-	25, // 0: unum.gosdk.DescribeRequest.node:type_name -> unum.gosdk.NodeKey
-	26, // 1: unum.gosdk.DescribeReply.node:type_name -> unum.gosdk.NodeDescription
-	3,  // 2: unum.gosdk.DescribeReply.columns:type_name -> unum.gosdk.DescribedColumn
-	27, // 3: unum.gosdk.DescribedColumn.column:type_name -> unum.gosdk.Column
-	25, // 4: unum.gosdk.TextColumnsRequest.node:type_name -> unum.gosdk.NodeKey
-	25, // 5: unum.gosdk.RegisterRequest.node:type_name -> unum.gosdk.NodeKey
-	6,  // 6: unum.gosdk.RegisterRequest.instance:type_name -> unum.gosdk.Instance
-	25, // 7: unum.gosdk.ReleaseRequest.node:type_name -> unum.gosdk.NodeKey
-	25, // 8: unum.gosdk.PresenceRequest.node:type_name -> unum.gosdk.NodeKey
-	28, // 9: unum.gosdk.TableSnapshot.schema:type_name -> unum.gosdk.TableSchema
-	29, // 10: unum.gosdk.TableSnapshot.rows:type_name -> unum.gosdk.Row
-	14, // 11: unum.gosdk.TableSnapshot.added:type_name -> unum.gosdk.Kept
-	26, // 12: unum.gosdk.Push.node:type_name -> unum.gosdk.NodeDescription
-	13, // 13: unum.gosdk.Push.tables:type_name -> unum.gosdk.TableSnapshot
-	20, // 14: unum.gosdk.Push.refused:type_name -> unum.gosdk.TableRefused
-	19, // 15: unum.gosdk.Push.unchanged:type_name -> unum.gosdk.UnchangedTable
-	17, // 16: unum.gosdk.Push.deltas:type_name -> unum.gosdk.TableDelta
-	17, // 17: unum.gosdk.TableDeltas.deltas:type_name -> unum.gosdk.TableDelta
-	18, // 18: unum.gosdk.TableDelta.columns:type_name -> unum.gosdk.ColumnDelta
-	22, // 19: unum.gosdk.PushReply.accepted:type_name -> unum.gosdk.PushAccepted
-	23, // 20: unum.gosdk.PushReply.refused:type_name -> unum.gosdk.PushRefused
-	24, // 21: unum.gosdk.PushReply.unavailable:type_name -> unum.gosdk.PushUnavailable
-	20, // 22: unum.gosdk.PushAccepted.refused:type_name -> unum.gosdk.TableRefused
-	0,  // 23: unum.gosdk.PushUnavailable.reason:type_name -> unum.gosdk.PushUnavailableReason
-	15, // 24: unum.gosdk.Ingest.Publish:input_type -> unum.gosdk.Push
-	7,  // 25: unum.gosdk.Ingest.Register:input_type -> unum.gosdk.RegisterRequest
-	9,  // 26: unum.gosdk.Ingest.Release:input_type -> unum.gosdk.ReleaseRequest
-	10, // 27: unum.gosdk.Ingest.Presence:input_type -> unum.gosdk.PresenceRequest
-	4,  // 28: unum.gosdk.Tables.FindTextColumns:input_type -> unum.gosdk.TextColumnsRequest
-	1,  // 29: unum.gosdk.Tables.Describe:input_type -> unum.gosdk.DescribeRequest
-	21, // 30: unum.gosdk.Ingest.Publish:output_type -> unum.gosdk.PushReply
-	8,  // 31: unum.gosdk.Ingest.Register:output_type -> unum.gosdk.RegisterReply
-	12, // 32: unum.gosdk.Ingest.Release:output_type -> unum.gosdk.ReleaseReply
-	11, // 33: unum.gosdk.Ingest.Presence:output_type -> unum.gosdk.PresenceReply
-	5,  // 34: unum.gosdk.Tables.FindTextColumns:output_type -> unum.gosdk.TextColumnsReply
-	2,  // 35: unum.gosdk.Tables.Describe:output_type -> unum.gosdk.DescribeReply
-	30, // [30:36] is the sub-list for method output_type
-	24, // [24:30] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	19, // 0: unum.gosdk.RegisterRequest.node:type_name -> unum.gosdk.NodeKey
+	1,  // 1: unum.gosdk.RegisterRequest.instance:type_name -> unum.gosdk.Instance
+	19, // 2: unum.gosdk.ReleaseRequest.node:type_name -> unum.gosdk.NodeKey
+	19, // 3: unum.gosdk.PresenceRequest.node:type_name -> unum.gosdk.NodeKey
+	20, // 4: unum.gosdk.TableSnapshot.schema:type_name -> unum.gosdk.TableSchema
+	21, // 5: unum.gosdk.TableSnapshot.rows:type_name -> unum.gosdk.Row
+	9,  // 6: unum.gosdk.TableSnapshot.added:type_name -> unum.gosdk.Kept
+	22, // 7: unum.gosdk.Push.node:type_name -> unum.gosdk.NodeDescription
+	8,  // 8: unum.gosdk.Push.tables:type_name -> unum.gosdk.TableSnapshot
+	14, // 9: unum.gosdk.Push.refused:type_name -> unum.gosdk.TableRefused
+	13, // 10: unum.gosdk.Push.unchanged:type_name -> unum.gosdk.UnchangedTable
+	11, // 11: unum.gosdk.Push.deltas:type_name -> unum.gosdk.TableDelta
+	12, // 12: unum.gosdk.TableDelta.columns:type_name -> unum.gosdk.ColumnDelta
+	16, // 13: unum.gosdk.PushReply.accepted:type_name -> unum.gosdk.PushAccepted
+	17, // 14: unum.gosdk.PushReply.refused:type_name -> unum.gosdk.PushRefused
+	18, // 15: unum.gosdk.PushReply.unavailable:type_name -> unum.gosdk.PushUnavailable
+	14, // 16: unum.gosdk.PushAccepted.refused:type_name -> unum.gosdk.TableRefused
+	0,  // 17: unum.gosdk.PushUnavailable.reason:type_name -> unum.gosdk.PushUnavailableReason
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_unum_gosdk_ingest_proto_init() }
@@ -2047,13 +1657,13 @@ func file_unum_gosdk_ingest_proto_init() {
 		return
 	}
 	file_unum_gosdk_data_proto_init()
-	file_unum_gosdk_ingest_proto_msgTypes[6].OneofWrappers = []any{}
-	file_unum_gosdk_ingest_proto_msgTypes[7].OneofWrappers = []any{
+	file_unum_gosdk_ingest_proto_msgTypes[1].OneofWrappers = []any{}
+	file_unum_gosdk_ingest_proto_msgTypes[2].OneofWrappers = []any{
 		(*RegisterReply_Epoch)(nil),
 		(*RegisterReply_Held)(nil),
 		(*RegisterReply_LastEpoch)(nil),
 	}
-	file_unum_gosdk_ingest_proto_msgTypes[20].OneofWrappers = []any{
+	file_unum_gosdk_ingest_proto_msgTypes[14].OneofWrappers = []any{
 		(*PushReply_Accepted)(nil),
 		(*PushReply_Refused)(nil),
 		(*PushReply_Unavailable)(nil),
@@ -2064,9 +1674,9 @@ func file_unum_gosdk_ingest_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_unum_gosdk_ingest_proto_rawDesc), len(file_unum_gosdk_ingest_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   24,
+			NumMessages:   18,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   0,
 		},
 		GoTypes:           file_unum_gosdk_ingest_proto_goTypes,
 		DependencyIndexes: file_unum_gosdk_ingest_proto_depIdxs,

@@ -395,9 +395,7 @@ const file_unum_gosdk_live_query_proto_rawDesc = "" +
 	"\trow_count\x18\x02 \x01(\rR\browCount\x12\x15\n" +
 	"\x06age_ms\x18\x03 \x01(\rR\x05ageMs\x12!\n" +
 	"\fresume_token\x18\x04 \x01(\tR\vresumeToken\x12$\n" +
-	"\x0enext_within_ms\x18\x05 \x01(\rR\fnextWithinMs2K\n" +
-	"\tLiveQuery\x12>\n" +
-	"\x06Follow\x12\x19.unum.gosdk.FollowRequest\x1a\x17.unum.gosdk.FollowReply0\x01B/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
+	"\x0enext_within_ms\x18\x05 \x01(\rR\fnextWithinMsB/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
 
 var (
 	file_unum_gosdk_live_query_proto_rawDescOnce sync.Once
@@ -431,10 +429,8 @@ var file_unum_gosdk_live_query_proto_depIdxs = []int32{
 	4, // 4: unum.gosdk.FollowReply.batch:type_name -> unum.gosdk.FollowBatch
 	7, // 5: unum.gosdk.AddedRow.values:type_name -> unum.gosdk.Value
 	8, // 6: unum.gosdk.FollowBatch.header:type_name -> unum.gosdk.QueryHeader
-	0, // 7: unum.gosdk.LiveQuery.Follow:input_type -> unum.gosdk.FollowRequest
-	1, // 8: unum.gosdk.LiveQuery.Follow:output_type -> unum.gosdk.FollowReply
-	8, // [8:9] is the sub-list for method output_type
-	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
 	7, // [7:7] is the sub-list for extension type_name
 	7, // [7:7] is the sub-list for extension extendee
 	0, // [0:7] is the sub-list for field type_name
@@ -455,7 +451,7 @@ func file_unum_gosdk_live_query_proto_init() {
 			NumEnums:      0,
 			NumMessages:   5,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   0,
 		},
 		GoTypes:           file_unum_gosdk_live_query_proto_goTypes,
 		DependencyIndexes: file_unum_gosdk_live_query_proto_depIdxs,

@@ -131,55 +131,6 @@ func (DiagnosticLevel) EnumDescriptor() ([]byte, []int) {
 	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{1}
 }
 
-// The statement was not executed.
-type SentBack int32
-
-const (
-	// LookUp may be able to serve this statement later.
-	SentBack_SENT_BACK_UNSPECIFIED SentBack = 0
-	// LookUp does not support this kind of statement.
-	SentBack_SENT_BACK_OF_ANOTHER_KIND SentBack = 1
-)
-
-// Enum value maps for SentBack.
-var (
-	SentBack_name = map[int32]string{
-		0: "SENT_BACK_UNSPECIFIED",
-		1: "SENT_BACK_OF_ANOTHER_KIND",
-	}
-	SentBack_value = map[string]int32{
-		"SENT_BACK_UNSPECIFIED":     0,
-		"SENT_BACK_OF_ANOTHER_KIND": 1,
-	}
-)
-
-func (x SentBack) Enum() *SentBack {
-	p := new(SentBack)
-	*p = x
-	return p
-}
-
-func (x SentBack) String() string {
-	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
-}
-
-func (SentBack) Descriptor() protoreflect.EnumDescriptor {
-	return file_unum_gosdk_query_proto_enumTypes[2].Descriptor()
-}
-
-func (SentBack) Type() protoreflect.EnumType {
-	return &file_unum_gosdk_query_proto_enumTypes[2]
-}
-
-func (x SentBack) Number() protoreflect.EnumNumber {
-	return protoreflect.EnumNumber(x)
-}
-
-// Deprecated: Use SentBack.Descriptor instead.
-func (SentBack) EnumDescriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{2}
-}
-
 type QueryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Sql   string                 `protobuf:"bytes,1,opt,name=sql,proto3" json:"sql,omitempty"`
@@ -387,78 +338,6 @@ func (x *SqlSession) GetWarningCodes() []string {
 	return nil
 }
 
-// The first reply carries the header and the last carries the footer. Any reply may carry rows, so a small result fits
-// in one.
-type QueryReply struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Header *QueryHeader           `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	// Next chunk of a single Arrow IPC stream. Chunks are split by size, not at record batch boundaries.
-	ArrowStream []byte       `protobuf:"bytes,2,opt,name=arrow_stream,json=arrowStream,proto3" json:"arrow_stream,omitempty"`
-	Footer      *QueryFooter `protobuf:"bytes,3,opt,name=footer,proto3" json:"footer,omitempty"`
-	// Time to add to timeout_ms for a statement with a WAIT clause. Sent in a separate reply before the header.
-	ExtraTimeMs   uint32 `protobuf:"varint,4,opt,name=extra_time_ms,json=extraTimeMs,proto3" json:"extra_time_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *QueryReply) Reset() {
-	*x = QueryReply{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[2]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *QueryReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*QueryReply) ProtoMessage() {}
-
-func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[2]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
-func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{2}
-}
-
-func (x *QueryReply) GetHeader() *QueryHeader {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
-func (x *QueryReply) GetArrowStream() []byte {
-	if x != nil {
-		return x.ArrowStream
-	}
-	return nil
-}
-
-func (x *QueryReply) GetFooter() *QueryFooter {
-	if x != nil {
-		return x.Footer
-	}
-	return nil
-}
-
-func (x *QueryReply) GetExtraTimeMs() uint32 {
-	if x != nil {
-		return x.ExtraTimeMs
-	}
-	return 0
-}
-
 type QueryHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Applied Raft index of the consistent snapshot that was read.
@@ -475,7 +354,7 @@ type QueryHeader struct {
 
 func (x *QueryHeader) Reset() {
 	*x = QueryHeader{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[3]
+	mi := &file_unum_gosdk_query_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +366,7 @@ func (x *QueryHeader) String() string {
 func (*QueryHeader) ProtoMessage() {}
 
 func (x *QueryHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[3]
+	mi := &file_unum_gosdk_query_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +379,7 @@ func (x *QueryHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryHeader.ProtoReflect.Descriptor instead.
 func (*QueryHeader) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{3}
+	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *QueryHeader) GetRevision() uint64 {
@@ -531,150 +410,6 @@ func (x *QueryHeader) GetNodesTotal() uint32 {
 	return 0
 }
 
-type QueryFooter struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Rows  uint64                 `protobuf:"varint,1,opt,name=rows,proto3" json:"rows,omitempty"`
-	// Server time in microseconds, including the read barrier.
-	ElapsedUs uint64 `protobuf:"varint,2,opt,name=elapsed_us,json=elapsedUs,proto3" json:"elapsed_us,omitempty"`
-	// Warnings about the result, for example that a node is down.
-	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// New session state to send with the next request. Set if the statement changed the session, as USE and SET do.
-	Session *SqlSession `protobuf:"bytes,4,opt,name=session,proto3" json:"session,omitempty"`
-	// One for each of the warnings, in the same order.
-	Diagnostics []*Diagnostic `protobuf:"bytes,5,rep,name=diagnostics,proto3" json:"diagnostics,omitempty"`
-	// Set by INSERT, REPLACE, UPDATE and DELETE on an operator table.
-	Written       *WrittenRows `protobuf:"bytes,6,opt,name=written,proto3" json:"written,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *QueryFooter) Reset() {
-	*x = QueryFooter{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[4]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *QueryFooter) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*QueryFooter) ProtoMessage() {}
-
-func (x *QueryFooter) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[4]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use QueryFooter.ProtoReflect.Descriptor instead.
-func (*QueryFooter) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{4}
-}
-
-func (x *QueryFooter) GetRows() uint64 {
-	if x != nil {
-		return x.Rows
-	}
-	return 0
-}
-
-func (x *QueryFooter) GetElapsedUs() uint64 {
-	if x != nil {
-		return x.ElapsedUs
-	}
-	return 0
-}
-
-func (x *QueryFooter) GetWarnings() []string {
-	if x != nil {
-		return x.Warnings
-	}
-	return nil
-}
-
-func (x *QueryFooter) GetSession() *SqlSession {
-	if x != nil {
-		return x.Session
-	}
-	return nil
-}
-
-func (x *QueryFooter) GetDiagnostics() []*Diagnostic {
-	if x != nil {
-		return x.Diagnostics
-	}
-	return nil
-}
-
-func (x *QueryFooter) GetWritten() *WrittenRows {
-	if x != nil {
-		return x.Written
-	}
-	return nil
-}
-
-// The row counts of a write, as MySQL reports them.
-type WrittenRows struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// The rows that were inserted, changed or deleted. One that REPLACE or ON DUPLICATE KEY UPDATE changes counts twice.
-	Affected uint64 `protobuf:"varint,1,opt,name=affected,proto3" json:"affected,omitempty"`
-	// The same, and the rows that were set to the values that they had.
-	Matched       uint64 `protobuf:"varint,2,opt,name=matched,proto3" json:"matched,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *WrittenRows) Reset() {
-	*x = WrittenRows{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *WrittenRows) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*WrittenRows) ProtoMessage() {}
-
-func (x *WrittenRows) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use WrittenRows.ProtoReflect.Descriptor instead.
-func (*WrittenRows) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *WrittenRows) GetAffected() uint64 {
-	if x != nil {
-		return x.Affected
-	}
-	return 0
-}
-
-func (x *WrittenRows) GetMatched() uint64 {
-	if x != nil {
-		return x.Matched
-	}
-	return 0
-}
-
 // An error or a warning. docs/CODES.md lists the codes. Empty fields and zeros do not apply.
 type Diagnostic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -697,7 +432,7 @@ type Diagnostic struct {
 
 func (x *Diagnostic) Reset() {
 	*x = Diagnostic{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[6]
+	mi := &file_unum_gosdk_query_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -709,7 +444,7 @@ func (x *Diagnostic) String() string {
 func (*Diagnostic) ProtoMessage() {}
 
 func (x *Diagnostic) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[6]
+	mi := &file_unum_gosdk_query_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -722,7 +457,7 @@ func (x *Diagnostic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Diagnostic.ProtoReflect.Descriptor instead.
 func (*Diagnostic) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{6}
+	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Diagnostic) GetCode() string {
@@ -781,318 +516,6 @@ func (x *Diagnostic) GetTable() string {
 	return ""
 }
 
-type LookUpRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Matches the reply to this request within the stream.
-	Id            uint64        `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Query         *QueryRequest `protobuf:"bytes,2,opt,name=query,proto3" json:"query,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LookUpRequest) Reset() {
-	*x = LookUpRequest{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LookUpRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LookUpRequest) ProtoMessage() {}
-
-func (x *LookUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LookUpRequest.ProtoReflect.Descriptor instead.
-func (*LookUpRequest) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *LookUpRequest) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *LookUpRequest) GetQuery() *QueryRequest {
-	if x != nil {
-		return x.Query
-	}
-	return nil
-}
-
-type LookUpReply struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Types that are valid to be assigned to Outcome:
-	//
-	//	*LookUpReply_Found
-	//	*LookUpReply_SentBack
-	//	*LookUpReply_Failure
-	Outcome       isLookUpReply_Outcome `protobuf_oneof:"outcome"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *LookUpReply) Reset() {
-	*x = LookUpReply{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[8]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *LookUpReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*LookUpReply) ProtoMessage() {}
-
-func (x *LookUpReply) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[8]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use LookUpReply.ProtoReflect.Descriptor instead.
-func (*LookUpReply) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{8}
-}
-
-func (x *LookUpReply) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *LookUpReply) GetOutcome() isLookUpReply_Outcome {
-	if x != nil {
-		return x.Outcome
-	}
-	return nil
-}
-
-func (x *LookUpReply) GetFound() *FoundRows {
-	if x != nil {
-		if x, ok := x.Outcome.(*LookUpReply_Found); ok {
-			return x.Found
-		}
-	}
-	return nil
-}
-
-func (x *LookUpReply) GetSentBack() SentBack {
-	if x != nil {
-		if x, ok := x.Outcome.(*LookUpReply_SentBack); ok {
-			return x.SentBack
-		}
-	}
-	return SentBack_SENT_BACK_UNSPECIFIED
-}
-
-func (x *LookUpReply) GetFailure() *Failure {
-	if x != nil {
-		if x, ok := x.Outcome.(*LookUpReply_Failure); ok {
-			return x.Failure
-		}
-	}
-	return nil
-}
-
-type isLookUpReply_Outcome interface {
-	isLookUpReply_Outcome()
-}
-
-type LookUpReply_Found struct {
-	Found *FoundRows `protobuf:"bytes,2,opt,name=found,proto3,oneof"`
-}
-
-type LookUpReply_SentBack struct {
-	SentBack SentBack `protobuf:"varint,3,opt,name=sent_back,json=sentBack,proto3,enum=unum.gosdk.SentBack,oneof"`
-}
-
-type LookUpReply_Failure struct {
-	Failure *Failure `protobuf:"bytes,4,opt,name=failure,proto3,oneof"`
-}
-
-func (*LookUpReply_Found) isLookUpReply_Outcome() {}
-
-func (*LookUpReply_SentBack) isLookUpReply_Outcome() {}
-
-func (*LookUpReply_Failure) isLookUpReply_Outcome() {}
-
-// A complete result.
-type FoundRows struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Header *QueryHeader           `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
-	Footer *QueryFooter           `protobuf:"bytes,2,opt,name=footer,proto3" json:"footer,omitempty"`
-	// Number that identifies the result's schema on this stream.
-	Columns uint32 `protobuf:"varint,3,opt,name=columns,proto3" json:"columns,omitempty"`
-	// Arrow IPC schema message that defines this number from now on. Set if the schema is new to the stream.
-	ArrowSchema []byte `protobuf:"bytes,4,opt,name=arrow_schema,json=arrowSchema,proto3" json:"arrow_schema,omitempty"`
-	// Values in row order. Each is encoded as its length plus one (LEB128), then its bytes; a single 0 is NULL. Numbers
-	// and timestamps are eight bytes, little-endian. A boolean is one byte.
-	Values        []byte `protobuf:"bytes,5,opt,name=values,proto3" json:"values,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *FoundRows) Reset() {
-	*x = FoundRows{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *FoundRows) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*FoundRows) ProtoMessage() {}
-
-func (x *FoundRows) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use FoundRows.ProtoReflect.Descriptor instead.
-func (*FoundRows) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *FoundRows) GetHeader() *QueryHeader {
-	if x != nil {
-		return x.Header
-	}
-	return nil
-}
-
-func (x *FoundRows) GetFooter() *QueryFooter {
-	if x != nil {
-		return x.Footer
-	}
-	return nil
-}
-
-func (x *FoundRows) GetColumns() uint32 {
-	if x != nil {
-		return x.Columns
-	}
-	return 0
-}
-
-func (x *FoundRows) GetArrowSchema() []byte {
-	if x != nil {
-		return x.ArrowSchema
-	}
-	return nil
-}
-
-func (x *FoundRows) GetValues() []byte {
-	if x != nil {
-		return x.Values
-	}
-	return nil
-}
-
-// The error that Execute would return.
-type Failure struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// A gRPC status code.
-	Code    int32  `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
-	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	// The MySQL error number, which Execute sends as the metadata `unum-error-number`. 0 if there is none.
-	ErrorNumber uint32 `protobuf:"varint,3,opt,name=error_number,json=errorNumber,proto3" json:"error_number,omitempty"`
-	// Execute sends it as the metadata `unum-diagnostic-bin`.
-	Diagnostic    *Diagnostic `protobuf:"bytes,4,opt,name=diagnostic,proto3" json:"diagnostic,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Failure) Reset() {
-	*x = Failure{}
-	mi := &file_unum_gosdk_query_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Failure) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Failure) ProtoMessage() {}
-
-func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_unum_gosdk_query_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Failure.ProtoReflect.Descriptor instead.
-func (*Failure) Descriptor() ([]byte, []int) {
-	return file_unum_gosdk_query_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *Failure) GetCode() int32 {
-	if x != nil {
-		return x.Code
-	}
-	return 0
-}
-
-func (x *Failure) GetMessage() string {
-	if x != nil {
-		return x.Message
-	}
-	return ""
-}
-
-func (x *Failure) GetErrorNumber() uint32 {
-	if x != nil {
-		return x.ErrorNumber
-	}
-	return 0
-}
-
-func (x *Failure) GetDiagnostic() *Diagnostic {
-	if x != nil {
-		return x.Diagnostic
-	}
-	return nil
-}
-
 var File_unum_gosdk_query_proto protoreflect.FileDescriptor
 
 const file_unum_gosdk_query_proto_rawDesc = "" +
@@ -1125,30 +548,13 @@ const file_unum_gosdk_query_proto_rawDesc = "" +
 	"\rwarning_codes\x18\x04 \x03(\tR\fwarningCodes\x1a<\n" +
 	"\x0eVariablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +
-	"\n" +
-	"QueryReply\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.unum.gosdk.QueryHeaderR\x06header\x12!\n" +
-	"\farrow_stream\x18\x02 \x01(\fR\varrowStream\x12/\n" +
-	"\x06footer\x18\x03 \x01(\v2\x17.unum.gosdk.QueryFooterR\x06footer\x12\"\n" +
-	"\rextra_time_ms\x18\x04 \x01(\rR\vextraTimeMs\"\x7f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
 	"\vQueryHeader\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x19\n" +
 	"\bnodes_up\x18\x03 \x01(\rR\anodesUp\x12\x1f\n" +
 	"\vnodes_total\x18\x04 \x01(\rR\n" +
-	"nodesTotal\"\xfb\x01\n" +
-	"\vQueryFooter\x12\x12\n" +
-	"\x04rows\x18\x01 \x01(\x04R\x04rows\x12\x1d\n" +
-	"\n" +
-	"elapsed_us\x18\x02 \x01(\x04R\telapsedUs\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x120\n" +
-	"\asession\x18\x04 \x01(\v2\x16.unum.gosdk.SqlSessionR\asession\x128\n" +
-	"\vdiagnostics\x18\x05 \x03(\v2\x16.unum.gosdk.DiagnosticR\vdiagnostics\x121\n" +
-	"\awritten\x18\x06 \x01(\v2\x17.unum.gosdk.WrittenRowsR\awritten\"C\n" +
-	"\vWrittenRows\x12\x1a\n" +
-	"\baffected\x18\x01 \x01(\x04R\baffected\x12\x18\n" +
-	"\amatched\x18\x02 \x01(\x04R\amatched\"\xd7\x01\n" +
+	"nodesTotal\"\xd7\x01\n" +
 	"\n" +
 	"Diagnostic\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x121\n" +
@@ -1158,29 +564,7 @@ const file_unum_gosdk_query_proto_rawDesc = "" +
 	"\x04line\x18\x05 \x01(\rR\x04line\x12\x16\n" +
 	"\x06column\x18\x06 \x01(\rR\x06column\x12\x12\n" +
 	"\x04node\x18\a \x01(\tR\x04node\x12\x14\n" +
-	"\x05table\x18\b \x01(\tR\x05table\"O\n" +
-	"\rLookUpRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12.\n" +
-	"\x05query\x18\x02 \x01(\v2\x18.unum.gosdk.QueryRequestR\x05query\"\xbd\x01\n" +
-	"\vLookUpReply\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12-\n" +
-	"\x05found\x18\x02 \x01(\v2\x15.unum.gosdk.FoundRowsH\x00R\x05found\x123\n" +
-	"\tsent_back\x18\x03 \x01(\x0e2\x14.unum.gosdk.SentBackH\x00R\bsentBack\x12/\n" +
-	"\afailure\x18\x04 \x01(\v2\x13.unum.gosdk.FailureH\x00R\afailureB\t\n" +
-	"\aoutcome\"\xc2\x01\n" +
-	"\tFoundRows\x12/\n" +
-	"\x06header\x18\x01 \x01(\v2\x17.unum.gosdk.QueryHeaderR\x06header\x12/\n" +
-	"\x06footer\x18\x02 \x01(\v2\x17.unum.gosdk.QueryFooterR\x06footer\x12\x18\n" +
-	"\acolumns\x18\x03 \x01(\rR\acolumns\x12!\n" +
-	"\farrow_schema\x18\x04 \x01(\fR\varrowSchema\x12\x16\n" +
-	"\x06values\x18\x05 \x01(\fR\x06values\"\x92\x01\n" +
-	"\aFailure\x12\x12\n" +
-	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\x12!\n" +
-	"\ferror_number\x18\x03 \x01(\rR\verrorNumber\x126\n" +
-	"\n" +
-	"diagnostic\x18\x04 \x01(\v2\x16.unum.gosdk.DiagnosticR\n" +
-	"diagnostic*x\n" +
+	"\x05table\x18\b \x01(\tR\x05table*x\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x17\n" +
@@ -1190,13 +574,7 @@ const file_unum_gosdk_query_proto_rawDesc = "" +
 	"\x1cDIAGNOSTIC_LEVEL_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16DIAGNOSTIC_LEVEL_ERROR\x10\x01\x12\x1c\n" +
 	"\x18DIAGNOSTIC_LEVEL_WARNING\x10\x02\x12\x19\n" +
-	"\x15DIAGNOSTIC_LEVEL_NOTE\x10\x03*D\n" +
-	"\bSentBack\x12\x19\n" +
-	"\x15SENT_BACK_UNSPECIFIED\x10\x00\x12\x1d\n" +
-	"\x19SENT_BACK_OF_ANOTHER_KIND\x10\x012\x88\x01\n" +
-	"\x05Query\x12=\n" +
-	"\aExecute\x12\x18.unum.gosdk.QueryRequest\x1a\x16.unum.gosdk.QueryReply0\x01\x12@\n" +
-	"\x06LookUp\x12\x19.unum.gosdk.LookUpRequest\x1a\x17.unum.gosdk.LookUpReply(\x010\x01B/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
+	"\x15DIAGNOSTIC_LEVEL_NOTE\x10\x03B/Z-unum.invalid/unum.git/client/go/internal/wireb\x06proto3"
 
 var (
 	file_unum_gosdk_query_proto_rawDescOnce sync.Once
@@ -1210,53 +588,29 @@ func file_unum_gosdk_query_proto_rawDescGZIP() []byte {
 	return file_unum_gosdk_query_proto_rawDescData
 }
 
-var file_unum_gosdk_query_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_unum_gosdk_query_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_unum_gosdk_query_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_unum_gosdk_query_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_unum_gosdk_query_proto_goTypes = []any{
-	(Consistency)(0),      // 0: unum.gosdk.Consistency
-	(DiagnosticLevel)(0),  // 1: unum.gosdk.DiagnosticLevel
-	(SentBack)(0),         // 2: unum.gosdk.SentBack
-	(*QueryRequest)(nil),  // 3: unum.gosdk.QueryRequest
-	(*SqlSession)(nil),    // 4: unum.gosdk.SqlSession
-	(*QueryReply)(nil),    // 5: unum.gosdk.QueryReply
-	(*QueryHeader)(nil),   // 6: unum.gosdk.QueryHeader
-	(*QueryFooter)(nil),   // 7: unum.gosdk.QueryFooter
-	(*WrittenRows)(nil),   // 8: unum.gosdk.WrittenRows
-	(*Diagnostic)(nil),    // 9: unum.gosdk.Diagnostic
-	(*LookUpRequest)(nil), // 10: unum.gosdk.LookUpRequest
-	(*LookUpReply)(nil),   // 11: unum.gosdk.LookUpReply
-	(*FoundRows)(nil),     // 12: unum.gosdk.FoundRows
-	(*Failure)(nil),       // 13: unum.gosdk.Failure
-	nil,                   // 14: unum.gosdk.SqlSession.VariablesEntry
-	(*Value)(nil),         // 15: unum.gosdk.Value
+	(Consistency)(0),     // 0: unum.gosdk.Consistency
+	(DiagnosticLevel)(0), // 1: unum.gosdk.DiagnosticLevel
+	(*QueryRequest)(nil), // 2: unum.gosdk.QueryRequest
+	(*SqlSession)(nil),   // 3: unum.gosdk.SqlSession
+	(*QueryHeader)(nil),  // 4: unum.gosdk.QueryHeader
+	(*Diagnostic)(nil),   // 5: unum.gosdk.Diagnostic
+	nil,                  // 6: unum.gosdk.SqlSession.VariablesEntry
+	(*Value)(nil),        // 7: unum.gosdk.Value
 }
 var file_unum_gosdk_query_proto_depIdxs = []int32{
-	0,  // 0: unum.gosdk.QueryRequest.consistency:type_name -> unum.gosdk.Consistency
-	4,  // 1: unum.gosdk.QueryRequest.session:type_name -> unum.gosdk.SqlSession
-	15, // 2: unum.gosdk.QueryRequest.parameters:type_name -> unum.gosdk.Value
-	14, // 3: unum.gosdk.SqlSession.variables:type_name -> unum.gosdk.SqlSession.VariablesEntry
-	6,  // 4: unum.gosdk.QueryReply.header:type_name -> unum.gosdk.QueryHeader
-	7,  // 5: unum.gosdk.QueryReply.footer:type_name -> unum.gosdk.QueryFooter
-	4,  // 6: unum.gosdk.QueryFooter.session:type_name -> unum.gosdk.SqlSession
-	9,  // 7: unum.gosdk.QueryFooter.diagnostics:type_name -> unum.gosdk.Diagnostic
-	8,  // 8: unum.gosdk.QueryFooter.written:type_name -> unum.gosdk.WrittenRows
-	1,  // 9: unum.gosdk.Diagnostic.level:type_name -> unum.gosdk.DiagnosticLevel
-	3,  // 10: unum.gosdk.LookUpRequest.query:type_name -> unum.gosdk.QueryRequest
-	12, // 11: unum.gosdk.LookUpReply.found:type_name -> unum.gosdk.FoundRows
-	2,  // 12: unum.gosdk.LookUpReply.sent_back:type_name -> unum.gosdk.SentBack
-	13, // 13: unum.gosdk.LookUpReply.failure:type_name -> unum.gosdk.Failure
-	6,  // 14: unum.gosdk.FoundRows.header:type_name -> unum.gosdk.QueryHeader
-	7,  // 15: unum.gosdk.FoundRows.footer:type_name -> unum.gosdk.QueryFooter
-	9,  // 16: unum.gosdk.Failure.diagnostic:type_name -> unum.gosdk.Diagnostic
-	3,  // 17: unum.gosdk.Query.Execute:input_type -> unum.gosdk.QueryRequest
-	10, // 18: unum.gosdk.Query.LookUp:input_type -> unum.gosdk.LookUpRequest
-	5,  // 19: unum.gosdk.Query.Execute:output_type -> unum.gosdk.QueryReply
-	11, // 20: unum.gosdk.Query.LookUp:output_type -> unum.gosdk.LookUpReply
-	19, // [19:21] is the sub-list for method output_type
-	17, // [17:19] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	0, // 0: unum.gosdk.QueryRequest.consistency:type_name -> unum.gosdk.Consistency
+	3, // 1: unum.gosdk.QueryRequest.session:type_name -> unum.gosdk.SqlSession
+	7, // 2: unum.gosdk.QueryRequest.parameters:type_name -> unum.gosdk.Value
+	6, // 3: unum.gosdk.SqlSession.variables:type_name -> unum.gosdk.SqlSession.VariablesEntry
+	1, // 4: unum.gosdk.Diagnostic.level:type_name -> unum.gosdk.DiagnosticLevel
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_unum_gosdk_query_proto_init() }
@@ -1265,20 +619,15 @@ func file_unum_gosdk_query_proto_init() {
 		return
 	}
 	file_unum_gosdk_data_proto_init()
-	file_unum_gosdk_query_proto_msgTypes[8].OneofWrappers = []any{
-		(*LookUpReply_Found)(nil),
-		(*LookUpReply_SentBack)(nil),
-		(*LookUpReply_Failure)(nil),
-	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_unum_gosdk_query_proto_rawDesc), len(file_unum_gosdk_query_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   12,
+			NumEnums:      2,
+			NumMessages:   5,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   0,
 		},
 		GoTypes:           file_unum_gosdk_query_proto_goTypes,
 		DependencyIndexes: file_unum_gosdk_query_proto_depIdxs,
