@@ -83,10 +83,7 @@ async fn attempts(
         let (draft, drafted) = state.draft(&proposal).map_err(unum_sql::Error::denied)?;
         let drafted = match drafted {
             Ok(done) => done,
-            Err(ConfigRefusal::Refused(why)) if matches!(configure.what, ConfigOperation::Rollback(_)) => {
-                return Err(refused(format!("{why}; config_changes shows which changes were applied")));
-            }
-            Err(ConfigRefusal::Refused(why)) => return Err(refused(why)),
+            Err(ConfigRefusal::Refused(why)) => return Err(refused(config_outcome::refusal(&state, configure, why))),
             // The selected settings changed concurrently.
             Err(ConfigRefusal::Moved) => {
                 MOVES.clone_into(&mut last);
@@ -101,7 +98,8 @@ async fn attempts(
             config_outcome::check_canaries(&state, *change)?;
         }
         if let Some(clause) = &configure.options.rollout
-            && let Some(plan) = rollout::Plan::new(author, clause, &draft, drafted.change, &mut warnings)?
+            && let Some(plan) =
+                rollout::Plan::new(author, reader, clause, (&state, &draft), drafted.change, &mut warnings).await?
         {
             match plan.start(author, &state, proposal.command(), configure.options.dry_run).await? {
                 Some(made) => return Ok(CommittedChange { warnings, ..made }),
