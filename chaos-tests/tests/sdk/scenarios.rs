@@ -48,3 +48,15 @@ fn rust_passes_the_basic_scenarios() -> Result<()> {
 fn rust_passes_the_other_scenarios() -> Result<()> {
     run("rust", "not gate")
 }
+
+#[test]
+#[ignore = "gate tier"]
+fn go_passes_the_basic_scenarios() -> Result<()> {
+    run("go", "gate")
+}
+
+#[test]
+#[ignore = "area tier"]
+fn go_passes_the_other_scenarios() -> Result<()> {
+    run("go", "not gate")
+}

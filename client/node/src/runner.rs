@@ -178,9 +178,8 @@ impl Runner {
         let deadline = Instant::now() + limit;
         if self.declarations.has_counters() {
             let limit = limit.mul_f64(LAST_PUSH_SHARE);
-            if let Err(error) =
-                within(limit, self.push_last(tables::provider_timeout(self.options.interval).min(limit / 2))).await
-            {
+            let provider_timeout = tables::provider_timeout(self.options.interval).min(limit / 2);
+            if let Err(error) = within(limit, self.push_last(provider_timeout, Instant::now() + limit)).await {
                 tracing::warn!(%node, %error, "the last push failed, so the counts since the previous one are lost");
             }
         }
@@ -189,8 +188,25 @@ impl Runner {
         }
     }
 
-    /// Pushes the final counters. Unlike a regular push, it neither loads nor applies settings.
-    async fn push_last(&mut self, provider_timeout: Duration) -> Result<(), Error> {
+    /// Pushes the final counters, also if the lease was lost or the cluster was replaced since the previous push.
+    async fn push_last(&mut self, provider_timeout: Duration, deadline: Instant) -> Result<(), Error> {
+        let mut pause = Duration::ZERO;
+        loop {
+            match self.try_last_push(provider_timeout).await {
+                Err(error) if Instant::now() + pause >= deadline => return Err(error),
+                Err(Error::NameHeld(_)) => {}
+                Err(Error::OtherCluster(_)) => {
+                    self.connection = Connection::new(&self.options, &self.instance_id, &self.shared)?;
+                }
+                outcome => return outcome,
+            }
+            sleep(pause).await;
+            pause = FIRST_RETRY_PAUSE;
+        }
+    }
+
+    /// Unlike a regular push, it neither loads nor applies settings.
+    async fn try_last_push(&mut self, provider_timeout: Duration) -> Result<(), Error> {
         if self.connection.lease != Lease::Held {
             self.register().await?;
         }

@@ -90,6 +90,13 @@ impl Task {
                 Ok(()) = clients.changed() => Self::of_query(&clients.borrow_and_update(), self.query),
                 never = start_stale(endpoints, query, latest) => match never {},
             };
+            // The kept rows must not satisfy a wait for a revision of the new cluster.
+            latest.send_if_modified(|latest| {
+                if let Some(result) = &mut latest.result {
+                    result.revision = 0;
+                }
+                false
+            });
         }
     }
 
