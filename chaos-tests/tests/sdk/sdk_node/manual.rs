@@ -11,6 +11,7 @@ const EXAMPLES: &[&str] = &[
     "client/node/examples/nested.rs",
     "client/node/examples/proxy.rs",
     "client/node/examples/backend.rs",
+    "client/node/examples/measured_service.rs",
     "client/examples/decode.rs",
     "client/python/examples/quick_start.py",
     "client/python/examples/decode.py",
@@ -20,6 +21,7 @@ const EXAMPLES: &[&str] = &[
     "client/python/examples/asgi_service.py",
     "client/python/examples/celery_service.py",
     "client/python/examples/fastapi_service.py",
+    "client/python/examples/measured_service.py",
     "client/python/examples/django_service/__init__.py",
     "client/python/examples/django_service/settings.py",
     "client/python/examples/django_service/unum.py",
@@ -36,7 +38,9 @@ fn code_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
     let root = root()?;
     let examples = EXAMPLES.iter().map(|path| Ok(unindented(&read(&root.join(path))?))).collect::<Result<Vec<_>>>()?;
     // The Python package's own tests run the first block of its page.
-    for (page, skipped) in [("README.md", 0), ("docs/SDK.md", 0), ("docs/FOLLOW.md", 0), ("docs/PYTHON.md", 1)] {
+    let pages =
+        [("README.md", 0), ("docs/SDK.md", 0), ("docs/FOLLOW.md", 0), ("docs/SERVICES.md", 0), ("docs/PYTHON.md", 1)];
+    for (page, skipped) in pages {
         let mut blocks = Page::parse(&read(&root.join(page))?).blocks.split_off(skipped);
         // The workspace does not have aws-lc-rs, so only `.ci/outside` can compile the line that installs it.
         blocks
