@@ -6,6 +6,7 @@ use anyhow::Context;
 use unum_chaos_tests::counter::{counter, publisher, read_counter};
 use unum_chaos_tests::harness::assert_unanswered;
 use unum_chaos_tests::harness::cluster::{Cluster, Finished, free_address, until, until_in};
+use unum_chaos_tests::harness::query::reaches;
 use unum_client::{Change, Client, Error};
 
 /// The role of replica `id`, or `None` if it is not a member or the query fails.
@@ -491,4 +492,18 @@ async fn joining_survives_a_leader_that_hangs() -> anyhow::Result<()> {
     cluster.join(4)?;
     cluster.wait_until_answers(4).await?;
     cluster.signal(3, "CONT")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn killed_leader_is_listed_as_not_up_and_without_a_lag() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    cluster.make_leader(1).await?;
+    let client = cluster.client(2)?;
+    reaches(&client, "SELECT status FROM replicas", &["up"; 3]).await?;
+
+    cluster.kill(1)?;
+    reaches(&client, "SELECT CONCAT(id) FROM replicas WHERE status <> 'up'", &["1"]).await?;
+    let on_leader = cluster.client(cluster.leader(2).await?)?;
+    reaches(&on_leader, "SELECT CONCAT(id) FROM replicas WHERE lag IS NULL", &["1"]).await
 }

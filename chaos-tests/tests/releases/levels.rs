@@ -47,7 +47,7 @@ async fn the_raise_adds_the_builtin_rules_of_later_levels() -> anyhow::Result<()
         let all = rows(&client, names).await.ok()?;
         builtin.iter().filter(|name| !all.contains(name)).eq(expected).then_some(())
     };
-    until("the floor's rules are added", async || lacks_only(&["render_failing"]).await).await?;
+    until("the floor's rules are added", async || lacks_only(&["render_failing", "table_failing"]).await).await?;
 
     until("the upgrade is finalized", async || client.finalize_upgrade().await.ok()).await?;
     until("the newest rules are added", async || lacks_only(&[]).await).await

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use unum_chaos_tests::harness::assert_fails;
 use unum_chaos_tests::harness::cluster::Cluster;
 use unum_chaos_tests::harness::query::{first, reaches, texts};
+use unum_chaos_tests::harness::rollouts::sample_quickly;
 
 use super::{Reading, builder, push_all};
 
@@ -173,6 +174,9 @@ async fn provider_that_fails_panics_hangs_or_never_ends_makes_only_its_table_sta
     reaches(&client, &format!("SELECT status FROM cluster_healthy WHERE value > {before} + 2"), &["up"]).await?;
     assert_eq!(node.status().table_errors["failing"], "the broker is away");
     assert_eq!(hangs.load(Ordering::SeqCst), 1, "a hung provider must not be called again");
+    sample_quickly(&client, &["table_failing"]).await?;
+    let findings = "SELECT item FROM inspection.findings WHERE state IN ('pending', 'firing') ORDER BY item";
+    reaches(&client, findings, &["blocking", "failing", "growing", "panicking"]).await?;
 
     is_broken.store(false, Ordering::SeqCst);
     reaches(&client, problems, &[]).await?;

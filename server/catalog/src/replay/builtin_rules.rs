@@ -9,7 +9,7 @@ use crate::rules::Rules;
 /// The feature level that introduced a built-in rule.
 pub fn level_of_builtin_rule(name: &str) -> FeatureLevel {
     match name {
-        "render_failing" => FeatureLevel::V6,
+        "render_failing" | "table_failing" => FeatureLevel::V6,
         "collector_failing" | "logins_failing" | "redis_cluster_down" | "schema_drift" | "writes_failing" => {
             FeatureLevel::V4
         }

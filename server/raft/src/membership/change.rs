@@ -435,7 +435,7 @@ impl Group {
 
 /// Checks that a member has caught up enough to become a voter.
 fn require_caught_up(member: &Member) -> Result<(), String> {
-    let Some(lag) = member.lag.filter(|_| member.last_log.is_some()) else {
+    let Some(lag) = member.lag else {
         return Err(format!(
             "replica {} has not reported its progress and cannot be promoted; start it with `unumd serve --join`, \
              check that {} is its peer address, and try again when it has caught up",

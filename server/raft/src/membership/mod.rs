@@ -48,7 +48,7 @@ pub struct Member {
     pub last_log: Option<u64>,
     /// The last entry it applied.
     pub applied: Option<u64>,
-    /// The number of entries by which it trails the leader.
+    /// The number of entries by which it trails the leader, if both logs are known.
     pub lag: Option<u64>,
     /// The hash of its state at `applied`.
     pub state_hash: Option<u64>,
@@ -114,7 +114,7 @@ impl Members {
                 role,
                 last_log,
                 applied: report.map(|report| report.revision),
-                lag: end.map(|end| end.saturating_sub(last_log.unwrap_or(0))),
+                lag: end.zip(last_log).map(|(end, last_log)| end.saturating_sub(last_log)),
                 state_hash: report.map(|report| report.state_hash),
             }
         };

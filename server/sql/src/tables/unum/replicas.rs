@@ -17,9 +17,10 @@ typed_rows! {
     "term": UInt64, "Raft term of the serving replica" => replica.term;
     "last_log": UInt64, "Last log index, as last reported" => replica.last_log;
     "applied": UInt64, "Applied revision, as last reported" => replica.applied;
-    "lag": UInt64, "Number of log entries behind the leader, as last reported" => replica.lag;
+    "lag": UInt64, "Number of log entries behind the leader, as last reported; NULL if it is unknown" => replica.lag;
     "state_hash": Text, "State hash at the applied revision; replicas at the same revision have the same hash" => replica.state_hash.map(|hash| format!("{hash:016x}"));
     "version": Text, "Unum version, as last published by the replica" => node.map(|node| node.description.version.as_str());
+    "status": Text, "Status of the replica's own node, as in nodes; a replica that is not up may be dead, whatever its role" => node.map(|node| node.status_of(None).as_str());
 }
 
 /// One row per member, ordered by ID. Another replica's progress comes from its last report to the leader, at most a
