@@ -70,6 +70,20 @@ async fn programs_show_their_own_tables_and_no_database_panels() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
+async fn services_show_their_requests_changes_and_verdicts() -> Result<()> {
+    if skips() {
+        return Ok(());
+    }
+    let (cluster, _authority) = Cluster::start_secured(1).await?;
+    let root = cluster.client_of_all()?;
+    root.query(&format!("CREATE USER ann IDENTIFIED BY '{PASSWORD}'")).await?;
+    root.query("GRANT admin TO ann").await?;
+    let url = format!("https://{}", cluster.member(1).http_addr);
+    run_browser_tests(&cluster, "services", vec![url, PASSWORD.to_owned()]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn incidents_on_real_databases_are_charted_and_explained() -> Result<()> {
     if skips() || unavailable().inspect(|why| skip(why)).is_some() {
         return Ok(());

@@ -90,7 +90,8 @@ export function ConfirmDialog({ confirmation, onClose, onDone, onLateFailure }: 
 }
 
 interface ButtonProps {
-  privilege: Privilege;
+  /** Of several privileges, any suffices. */
+  privilege: Privilege | Privilege[];
   /** A further reason to disable the button. */
   restriction?: string;
   confirmation: () => Confirmation;

@@ -7,6 +7,11 @@ import { TablePanel } from '../components/TablePanel';
 import { nodeOfEvent, useEvents, useScope, type DatabaseEvent } from '../state/scope';
 import { ENTRIES_MAX } from '../state/useLog';
 
+function Subject({ target }: { target: string | null }) {
+  if (!target) return <>all nodes</>;
+  return target.includes('/') ? <NodeLink name={target} /> : <>all {target} nodes</>;
+}
+
 const COLUMNS: Column<DatabaseEvent>[] = [
   { label: 'Time', cell: (row) => <When time={row.time} /> },
   {
@@ -18,7 +23,9 @@ const COLUMNS: Column<DatabaseEvent>[] = [
         <>
           <Badge>{(row.kind ?? 'event').replaceAll('_', ' ')}</Badge> <LongText text={row.message} />{' '}
           <StatementLink text={row.digest_text} digest={row.digest} />
-          <small>on {node ? <NodeLink name={node} /> : 'all nodes'}</small>
+          <small>
+            on <Subject target={node} />
+          </small>
         </>
       );
     },

@@ -29,14 +29,15 @@ const EVENTS: Log<DatabaseEvent> = {
   order: 'time',
 };
 
-/** An event from RECORD EVENT belongs to a replica, and concerns its target or all nodes. */
+/** An event from RECORD EVENT belongs to a replica, and concerns its target, which is a node or a type, or all nodes. */
 export const nodeOfEvent = (event: DatabaseEvent) =>
   event.node_type === REPLICA_TYPE ? event.target : nodeName(event);
 
 export function useEvents(nodes: string, condition: Sql = sql`TRUE`) {
-  const names = list(nodes.split(','));
+  const names = nodes.split(',');
+  const targets = list([...new Set([...names, ...names.map((name) => name.replace(/\/.*/, ''))])]);
   const concerns = sql`(${nodeCondition(nodes)} OR node_type = ${REPLICA_TYPE}
-  AND (target IS NULL OR target IN (${names}) OR SUBSTRING_INDEX(target, '/', 1) IN (${names})))`;
+  AND (target IS NULL OR target IN (${targets}) OR SUBSTRING_INDEX(target, '/', 1) IN (${list(names)})))`;
   return useLog(EVENTS, nodes ? sql`${concerns} AND ${condition}` : condition);
 }
 

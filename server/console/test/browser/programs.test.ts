@@ -15,12 +15,7 @@ const [url = '', password = '', hostile = ''] = process.argv.slice(2);
 const browser = await launchChromium();
 after(() => browser.close());
 
-async function logIn(user: string): Promise<Tab> {
-  const opened = await Tab.open(browser, url);
-  await opened.submitLogin(user, password);
-  await button(opened.page, `Log out ${user}`).waitFor();
-  return opened;
-}
+const logIn = (user: string) => Tab.logIn(browser, url, user, password);
 
 const tab = await logIn('ann');
 const { page } = tab;

@@ -12,7 +12,8 @@ type Tables = Record<string, Row[] | { like: Row }>;
 
 function dataType(value: Row[string]): string {
   if (typeof value === 'boolean') return 'DATA_TYPE_BOOL';
-  return typeof value === 'string' ? 'DATA_TYPE_TEXT' : 'DATA_TYPE_INT64';
+  if (typeof value === 'string') return 'DATA_TYPE_TEXT';
+  return Number.isInteger(value) ? 'DATA_TYPE_INT64' : 'DATA_TYPE_FLOAT64';
 }
 
 function snapshot([name, table]: [string, Tables[string]]) {

@@ -76,6 +76,13 @@ export class Tab {
     return tab;
   }
 
+  static async logIn(browser: Browser, url: string, user: string, password: string): Promise<Tab> {
+    const tab = await Tab.open(browser, url);
+    await tab.submitLogin(user, password);
+    await button(tab.page, `Log out ${user}`).waitFor();
+    return tab;
+  }
+
   async submitLogin(user: string, password: string): Promise<void> {
     await this.page.getByLabel('User').fill(user);
     await this.page.getByLabel('Password').fill(password);

@@ -9,6 +9,14 @@ import { setParams } from '../../state/route';
 import { useQuery } from '../../state/useQuery';
 import { Preview, type PlannedSetting } from './Preview';
 
+/** The states that can be resumed without force. */
+const RESUME_EFFECTS: Record<string, string> = {
+  canary: 'The nodes that are waiting for the canaries apply the change.',
+  experiment: 'The experiment ends, and the guard rolls the change out to the other nodes in stages.',
+  held: 'The nodes apply and enforce the values of the restored backup.',
+  paused: 'The guard goes on with your privileges, once it has evidence.',
+};
+
 function RollbackPreview({ id }: { id: string }) {
   const preview = useQuery<PlannedSetting>(sql`ROLLBACK CHANGE ${integer(id)} DRY RUN`, { once: true });
   return (
@@ -59,12 +67,7 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
   });
   const resume = () => ({
     title: `Resume change ${id}?`,
-    body:
-      state === 'paused'
-        ? 'The guard goes on with your privileges, once it has evidence.'
-        : state === 'held'
-          ? 'The nodes apply and enforce the values of the restored backup.'
-          : 'The nodes that are waiting for the canaries apply the change.',
+    body: RESUME_EFFECTS[state],
     statement: sql`RESUME CHANGE ${integer(id)}`.text,
     verb: 'Resume',
     findConflict: watchStage(id, state),
@@ -94,7 +97,7 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
           Pause
         </ChangeButton>
       )}
-      {['canary', 'held', 'paused'].includes(state) && (
+      {state in RESUME_EFFECTS && (
         <ChangeButton privilege="CONFIG" class="small primary" confirmation={resume}>
           Resume
         </ChangeButton>
@@ -104,7 +107,7 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
           Force
         </ChangeButton>
       )}
-      {(isAdvancing || isHeld || ['canary', 'held', 'running'].includes(state)) && (
+      {(isAdvancing || isHeld || ['canary', 'experiment', 'held', 'running'].includes(state)) && (
         <ChangeButton privilege="CONFIG" confirmation={cancel}>
           Stop
         </ChangeButton>

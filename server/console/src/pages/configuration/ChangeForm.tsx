@@ -27,6 +27,11 @@ const ROLLOUTS = {
     clause: sql`ROLLOUT 1, 25%, 100% BAKE 10m`,
     effect: 'Each stage is observed for 10 minutes, and a harmful change is rolled back.',
   },
+  experiment: {
+    label: 'Experiment: 25%, then wait',
+    clause: sql`ROLLOUT 25%, 100% BAKE 10m`,
+    effect: 'A quarter of them change now, and get a verdict after 10 minutes. The rest change when you resume.',
+  },
   one: {
     label: 'Canary: one node first',
     clause: sql`CANARY 1`,
@@ -104,13 +109,14 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
   const hasNoNodes = services?.find((service) => service.node_type === nodes)?.nodes === '0';
   const isGroup = !isOneNode && !hasNoNodes;
   const rollout = isGroup ? form.rollout : 'all';
-  const guard =
-    rollout === 'guarded' && form.guards.length > 0 ? sql`GUARD ${joined(form.guards.map(identifier))}` : sql``;
+  const isGuarded = rollout === 'guarded' || rollout === 'experiment';
+  const guard = isGuarded && form.guards.length > 0 ? sql`GUARD ${joined(form.guards.map(identifier))}` : sql``;
+  const ending = rollout === 'experiment' ? sql`${guard} EXPERIMENT` : guard;
   const change =
     form.label.trim() && isGroup
       ? sql`UPDATE cluster_config SET value = ${value} WHERE \`key\` = ${setting.trim()} AND ${hasLabel(nodes, form.label)}`
       : sql`SET CONFIG ${isOneNode ? nodes : identifier(nodes)} ${setting.trim()} = ${value}`;
-  const statement = sql`${change} ${ROLLOUTS[rollout].clause} ${guard}`;
+  const statement = sql`${change} ${ROLLOUTS[rollout].clause} ${ending}`;
   const isComplete = nodes !== '' && setting.trim() !== '';
   const submit = (event: Event) => {
     event.preventDefault();
@@ -202,7 +208,7 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
             Dry run
           </button>
         </fieldset>
-        {rollout === 'guarded' && (
+        {isGuarded && (
           <fieldset class="form-row" disabled={restriction !== undefined}>
             <GuardRules chosen={form.guards} onChange={(guards) => edit({ guards })} />
           </fieldset>

@@ -13,6 +13,7 @@ import { RolloutState } from './RolloutState';
 interface Change {
   id: string;
   state: string;
+  verdict: string | null;
   statement: string;
   targets: string;
   applied: string;
@@ -35,7 +36,15 @@ const COLUMNS: Column<Change>[] = [
       </>
     ),
   },
-  { label: 'State', cell: (row) => <RolloutState state={row.state} /> },
+  {
+    label: 'State',
+    cell: (row) => (
+      <>
+        <RolloutState state={row.state} />
+        {row.verdict && <small>Verdict: {row.verdict}</small>}
+      </>
+    ),
+  },
   {
     label: 'Applied',
     kind: 'number',
@@ -60,7 +69,7 @@ const COLUMNS: Column<Change>[] = [
 export function Changes() {
   const time = useTime();
   const query = useQuery<Change>(sql`
-SELECT id, COALESCE(r.state, c.state) AS state, statement, targets, applied, failed, c.open, who, created_at
+SELECT id, COALESCE(r.state, c.state) AS state, r.verdict, statement, targets, applied, failed, c.open, who, created_at
 FROM config_changes c LEFT JOIN inspection.rollouts r ON r.change_id = c.id
 WHERE created_at <= ${time.to} ORDER BY id DESC`);
   return (

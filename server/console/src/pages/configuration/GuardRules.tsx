@@ -32,6 +32,10 @@ export function GuardRules({ chosen, onChange }: { chosen: string[]; onChange: (
           {name} ×
         </button>
       ))}
+      <small class="hint">
+        Optional for databases, and for programs whose counters have roles. Other programs need a rule that detects
+        harm.
+      </small>
       {error && <Notice tone="warning">Cannot list the rules: {error.message}</Notice>}
     </>
   );

@@ -1,6 +1,6 @@
 // The workload of a rollout's nodes up to one stage, against that of the nodes in later stages.
 
-import type { Value } from '../../api/query';
+import { isMissingData, type Value } from '../../api/query';
 import { formatNumber, formatSeconds } from '../../lib/format';
 import { HistoryChart, type Bucket } from '../../panels/HistoryChart';
 import { DATABASE_STATEMENTS } from '../../sql/pushed';
@@ -23,6 +23,9 @@ FROM (
   WHERE n.change_id = ${integer(id)} AND IS_APPLICATION(t.is_top_level, t.is_monitoring)
   GROUP BY t.sample_id, t.node_type, t.node_id
 ) by_node GROUP BY sample_id`);
+  // Programs have no statements.
+  if (query.error ? isMissingData(query.error) : !query.answer?.rows.length) return null;
+
   const early = stage === 1 ? 'Stage 1' : `Stages 1 to ${stage}`;
   const shared = { query, empty: 'These nodes reported no statements in this range.' };
   return (

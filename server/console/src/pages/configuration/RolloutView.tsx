@@ -13,6 +13,7 @@ import { useQuery } from '../../state/useQuery';
 import { ChangeButtons } from './ChangeButtons';
 import { RolloutCharts } from './RolloutCharts';
 import { RolloutState, toneOf } from './RolloutState';
+import { Verdicts } from './Verdicts';
 
 const POLL_MS = 2000;
 
@@ -30,6 +31,7 @@ interface Stage {
   bake_s: string;
   guards: string | null;
   rollback_id: string | null;
+  verdict: string | null;
 }
 
 interface Evidence {
@@ -77,7 +79,7 @@ FROM inspection.rollout_evidence WHERE change_id = ${integer(id)} ORDER BY stage
 export function RolloutView({ id }: { id: string }) {
   const query = useQuery<Stage>(
     sql`
-SELECT s.*, r.state, r.stage AS current_stage, r.reason, r.bake_s, r.guards, r.rollback_id
+SELECT s.*, r.state, r.stage AS current_stage, r.reason, r.bake_s, r.guards, r.rollback_id, r.verdict
 FROM inspection.rollouts r JOIN (
   SELECT change_id, stage, stage_state, started_at, ended_at, MIN(CONCAT(node_type, '/', node_id)) AS node, COUNT(*) AS nodes
   FROM inspection.rollout_nodes GROUP BY change_id, stage, stage_state, started_at, ended_at
@@ -103,14 +105,21 @@ WHERE r.change_id = ${integer(id)} ORDER BY s.stage`,
             <Notice tone={toneOf(rollout.state)}>
               <strong>{`Stage ${rollout.current_stage} of ${stages.length}: ${rollout.state}.`}</strong>{' '}
               {rollout.reason && `${rollout.reason}. `}
+              {rollout.state === 'experiment' && 'The changed nodes keep the value until you resume or roll back. '}
               {rollout.rollback_id && (
                 <a href={href('configuration', { change: rollout.rollback_id })}>See the rollback</a>
               )}
             </Notice>
+            {rollout.verdict && (
+              <p class="card-body">
+                Verdict: <RolloutState state={rollout.verdict} />
+              </p>
+            )}
             <DataTable label="Stages" columns={STAGE_COLUMNS} rows={stages} />
           </>
         )}
       </Panel>
+      <Verdicts id={id} pollMs={POLL_MS} />
       <RolloutCharts id={id} stage={Math.max(1, Math.min(Number(rollout.current_stage), stages.length - 1))} />
       <EvidencePanel id={id} />
     </>

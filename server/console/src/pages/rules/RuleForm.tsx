@@ -5,55 +5,32 @@ import { query } from '../../api/query';
 import { Card } from '../../components/Card';
 import { ChangeButton } from '../../components/Confirm';
 import { Notice } from '../../components/messages';
-import { parseDuration, toDuration } from '../../lib/duration';
+import { fieldsOf, isSame, ruleClauses, rulePrivileges, type RuleFields, type StoredRule } from '../../lib/rules';
 import { isReadOnly } from '../../sql/classify';
-import { identifier, quote, sql } from '../../sql/template';
+import { sql } from '../../sql/template';
 import { useAction } from '../../state/useAction';
 import { Editor } from '../sql/Editor';
 import { ResultCard, type Outcome } from '../sql/ResultCard';
 
-export interface Rule {
+export interface Rule extends StoredRule {
   name: string;
-  severity: string;
   enabled: boolean;
-  for_s: string;
-  hint: string | null;
-  definition: string;
   builtin: boolean;
   status: string;
   message: string | null;
   findings: string;
 }
 
-/** The parts of a rule that saving replaces. */
-type Stored = Pick<Rule, 'severity' | 'for_s' | 'hint' | 'definition'>;
-
-type Fields = Record<'severity' | 'duration' | 'hint' | 'definition', string>;
-
 const CONFLICT = 'The rule has changed since you began to edit it, and saving would revert that change.';
 
-function fieldsOf({ severity, for_s, hint, definition }: Stored): Fields {
-  return { severity, duration: toDuration(Number(for_s)), hint: hint ?? '', definition };
+function createStatement(name: string, fields: RuleFields): string | undefined {
+  const clauses = ruleClauses(name, fields);
+  return clauses && `CREATE OR REPLACE RULE ${clauses}`;
 }
 
-const isSame = (a: Fields, b: Fields) => (Object.keys(a) as (keyof Fields)[]).every((field) => a[field] === b[field]);
-
-/** Returns undefined if the duration is invalid. */
-function createStatement(name: string, { severity, duration, hint, definition }: Fields): string | undefined {
-  const seconds = parseDuration(duration);
-  if (seconds === undefined) return undefined;
-  const clauses = [
-    `CREATE OR REPLACE RULE ${identifier(name).text} SEVERITY ${severity.toUpperCase()}`,
-    seconds > 0 && `FOR ${quote(toDuration(seconds))}`,
-    hint && `HINT ${quote(hint)}`,
-    `AS ${definition}`,
-  ];
-  return clauses.filter(Boolean).join('\n');
-}
-
-async function findConflict(name: string, base: Fields): Promise<string | undefined> {
-  const { rows } = await query<Stored>(
-    sql`SELECT severity, for_s, hint, definition FROM inspection.rules WHERE name = ${name}`.text,
+async function findConflict(name: string, base: RuleFields): Promise<string | undefined> {
+  const { rows } = await query<StoredRule>(
+    sql`SELECT on_type, severity, for_s, hint, definition FROM inspection.rules WHERE name = ${name}`.text,
   );
   if (!rows[0]) return 'The rule has been dropped. To create it again, run this statement on the SQL page.';
   return isSame(fieldsOf(rows[0]), base) ? undefined : `${CONFLICT} Close this dialog to see it.`;
@@ -62,14 +39,14 @@ async function findConflict(name: string, base: Fields): Promise<string | undefi
 export function RuleForm({ rule }: { rule: Rule }) {
   // The form follows the stored rule until the user edits it. `base` is the rule as it was then.
   const stored = fieldsOf(rule);
-  const [edited, setEdited] = useState<{ base: Fields; draft: Fields }>();
+  const [edited, setEdited] = useState<{ base: RuleFields; draft: RuleFields }>();
   const { base, draft } = edited ?? { base: stored, draft: stored };
   const isStale = !isSame(base, stored);
-  const edit = (field: keyof Fields, value: string) => {
+  const edit = (field: keyof RuleFields, value: string) => {
     const next = { ...draft, [field]: value };
     setEdited(isSame(next, base) ? undefined : { base, draft: next });
   };
-  const bind = (field: keyof Fields) => ({
+  const bind = (field: keyof RuleFields) => ({
     value: draft[field],
     onInput: (event: { currentTarget: { value: string } }) => edit(field, event.currentTarget.value),
   });
@@ -100,7 +77,7 @@ export function RuleForm({ rule }: { rule: Rule }) {
   });
   return (
     <>
-      <Card title="Definition">
+      <Card title="Definition" subtitle={rule.on_type && `Its rows may name only nodes of the type ${rule.on_type}.`}>
         <div class="form-row">
           <label class="field">
             <span>Severity</span>
@@ -125,7 +102,12 @@ export function RuleForm({ rule }: { rule: Rule }) {
           <button type="button" disabled={trial.isRunning} onClick={() => tryOut(draft.definition)}>
             Try query
           </button>
-          <ChangeButton privilege="NODE_ADMIN" class="primary" restriction={restriction()} confirmation={confirmation}>
+          <ChangeButton
+            privilege={rulePrivileges(rule.on_type)}
+            class="primary"
+            restriction={restriction()}
+            confirmation={confirmation}
+          >
             Save
           </ChangeButton>
         </div>

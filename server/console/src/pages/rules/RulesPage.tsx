@@ -7,6 +7,7 @@ import { numberColumn, type Column } from '../../components/DataTable';
 import { FilterInput } from '../../components/inputs';
 import { TablePanel } from '../../components/TablePanel';
 import { formatSeconds, localizeTimes } from '../../lib/format';
+import { rulePrivileges } from '../../lib/rules';
 import { Findings } from '../../panels/Findings';
 import { identifier, sql } from '../../sql/template';
 import { href, useParam, type Route } from '../../state/route';
@@ -14,7 +15,7 @@ import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
 import { RuleForm, type Rule } from './RuleForm';
 
-function Switch({ rule: { name, enabled } }: { rule: Rule }) {
+function Switch({ rule: { name, enabled, on_type } }: { rule: Rule }) {
   const verb = enabled ? 'Disable' : 'Enable';
   const confirmation = () => ({
     title: `${verb} ${name}?`,
@@ -25,7 +26,7 @@ function Switch({ rule: { name, enabled } }: { rule: Rule }) {
     done: `The rule ${name} was ${verb.toLowerCase()}d.`,
   });
   return (
-    <ChangeButton privilege="NODE_ADMIN" confirmation={confirmation}>
+    <ChangeButton privilege={rulePrivileges(on_type)} confirmation={confirmation}>
       {verb}
     </ChangeButton>
   );
@@ -41,7 +42,7 @@ const COLUMNS: Column<Rule>[] = [
         <a href={href(`rules/${encodeURIComponent(row.name)}`)}>
           <b>{row.name}</b>
         </a>{' '}
-        {!row.builtin && <Badge>custom</Badge>}
+        {!row.builtin && <Badge>custom</Badge>} {row.on_type && <Badge>{`on ${row.on_type}`}</Badge>}
         <small>
           <LongText text={row.message ? localizeTimes(row.message) : row.hint} />
         </small>
@@ -62,14 +63,15 @@ export function RulesPage({ route }: { route: Route }) {
   const name = route.path[1];
   const [filter, setFilter] = useParam('filter');
   const query = useQuery<Rule>(sql`
-SELECT name, severity, enabled, for_s, hint, definition, builtin, status, message, COALESCE(f.findings, 0) AS findings
+SELECT name, on_type, severity, enabled, for_s, hint, definition, builtin, status, message,
+  COALESCE(f.findings, 0) AS findings
 FROM inspection.rules r
 LEFT JOIN (SELECT rule, COUNT(*) AS findings FROM inspection.findings WHERE state IN ('firing', 'unknown') GROUP BY rule) f
   ON f.rule = r.name
 WHERE ${name ? sql`name = ${name}` : sql`TRUE`}
 ORDER BY status NOT IN ('error', 'truncated'), f.findings IS NULL, name`);
   const matches = (row: Rule) =>
-    [row.name, row.status, row.hint].join(' ').toLowerCase().includes(filter.toLowerCase());
+    [row.name, row.on_type, row.status, row.hint].join(' ').toLowerCase().includes(filter.toLowerCase());
   const rule = name ? query.answer?.rows[0] : undefined;
   return (
     <>
