@@ -84,6 +84,37 @@ async fn services_show_their_requests_changes_and_verdicts() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
+async fn actions_show_their_statements_and_exact_results() -> Result<()> {
+    if skips() {
+        return Ok(());
+    }
+    let (cluster, _authority) = Cluster::start_secured(1).await?;
+    let root = cluster.client_of_all()?;
+    root.query(&format!("CREATE USER ann IDENTIFIED BY '{PASSWORD}'")).await?;
+    root.query("GRANT admin TO ann").await?;
+    let url = format!("https://{}", cluster.member(1).http_addr);
+    run_browser_tests(&cluster, "actions", vec![url, PASSWORD.to_owned()]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn replicas_share_a_logout_and_show_the_loss_of_quorum() -> Result<()> {
+    if skips() {
+        return Ok(());
+    }
+    let (cluster, _authority) = Cluster::start_secured(3).await?;
+    let root = cluster.client_of_all()?;
+    root.query(&format!("CREATE USER ann IDENTIFIED BY '{PASSWORD}'")).await?;
+    root.query("GRANT admin TO ann").await?;
+    let mut args = vec![PASSWORD.to_owned()];
+    for member in &cluster.members {
+        args.push(format!("https://{}={}", member.http_addr, cluster.process(member.id)?.id()));
+    }
+    run_browser_tests(&cluster, "replicas", args).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
 async fn incidents_on_real_databases_are_charted_and_explained() -> Result<()> {
     if skips() || unavailable().inspect(|why| skip(why)).is_some() {
         return Ok(());

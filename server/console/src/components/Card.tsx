@@ -10,14 +10,16 @@ export interface CardProps {
   /** Controls in the header. */
   tools?: ComponentChildren;
   statements?: string[];
+  /** Whether the content is out of date, so that nothing in it may look healthy. */
+  isStale?: boolean;
   children: ComponentChildren;
 }
 
-export function Card({ title, subtitle, tools, statements = [], children }: CardProps) {
+export function Card({ title, subtitle, tools, statements = [], isStale, children }: CardProps) {
   const titleId = useId();
   const [showsSql, setShowsSql] = useState(false);
   return (
-    <section class="card" aria-labelledby={titleId}>
+    <section class={isStale ? 'card stale' : 'card'} aria-labelledby={titleId} tabIndex={-1}>
       <header>
         <h2 id={titleId}>{title}</h2>
         <span class="subtitle">{subtitle}</span>

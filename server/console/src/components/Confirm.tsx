@@ -17,6 +17,7 @@ export interface Confirmation {
   title: string;
   body: ComponentChildren;
   statement: string;
+  timeoutMs?: number;
   /** The label of the button that runs the statement. */
   verb: string;
   isDestructive?: boolean;
@@ -48,7 +49,7 @@ export function ConfirmDialog({ confirmation, onClose, onDone, onLateFailure }: 
     try {
       conflict = await confirmation.findConflict?.();
       if (conflict) throw new Error(conflict);
-      return await query(statement, { idempotencyKey });
+      return await query(statement, { idempotencyKey, timeoutMs: confirmation.timeoutMs });
     } catch (thrown) {
       const failure = ApiError.from(thrown);
       setFinal(conflict !== undefined || isUnsuccessfulChange(failure));

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { Value } from '../api/query';
-import { formatNumber, toNumber } from '../lib/format';
+import { compareNumbers, formatNumber } from '../lib/format';
 import { useParam } from '../state/route';
 import { Icon } from './Icon';
 
@@ -65,10 +65,10 @@ const collator = new Intl.Collator('en', { numeric: true });
 
 function sortRows<Row>(rows: Row[], { sortBy, kind }: Column<Row>, direction: number): Row[] {
   if (!sortBy) return rows;
-  const number = (row: Row) => toNumber(sortBy(row)) ?? -Number.MAX_VALUE;
   const text = (row: Row) => String(sortBy(row) ?? '');
   return rows.toSorted(
-    (a, b) => direction * (kind === 'number' ? number(a) - number(b) : collator.compare(text(a), text(b))),
+    (a, b) =>
+      direction * (kind === 'number' ? compareNumbers(sortBy(a), sortBy(b)) : collator.compare(text(a), text(b))),
   );
 }
 

@@ -1,5 +1,6 @@
 // Form controls that several pages use.
 
+import { useRef, useState } from 'preact/hooks';
 import { groupBy } from '../lib/group';
 import { nodeName, type NodeKey } from '../sql/nodes';
 import { sql } from '../sql/template';
@@ -51,6 +52,60 @@ export function Chip({ name, onRemove }: { name: string; onRemove: () => void })
     <button type="button" class="small chip" aria-label={`Remove ${name}`} onClick={onRemove}>
       <bdi>{name}</bdi> ×
     </button>
+  );
+}
+
+interface ActionSelectProps {
+  label: string;
+  /** The text of the control while nothing is chosen. */
+  prompt: string;
+  /** The label of the button that confirms a choice. */
+  verb: string;
+  options: string[];
+  onChoose: (option: string) => void;
+}
+
+/** A list whose options act when chosen. Keys change a closed list's value as they browse, so that needs Enter. */
+export function ActionSelect({ label, prompt, verb, options, onChoose }: ActionSelectProps) {
+  const [browsed, setBrowsed] = useState('');
+  const select = useRef<HTMLSelectElement>(null);
+  const isInKeyEvent = useRef(false);
+  const choose = (option: string) => {
+    setBrowsed('');
+    select.current?.focus();
+    if (option) onChoose(option);
+  };
+  const onKey = (event: KeyboardEvent) => {
+    if (event.key === 'Enter' && browsed) {
+      event.preventDefault();
+      choose(browsed);
+    }
+    isInKeyEvent.current = true;
+    setTimeout(() => (isInKeyEvent.current = false));
+  };
+  return (
+    <span class="buttons">
+      <select
+        ref={select}
+        aria-label={label}
+        value={browsed}
+        onKeyDown={onKey}
+        onKeyPress={onKey}
+        onChange={(event) => (isInKeyEvent.current ? setBrowsed : choose)(event.currentTarget.value)}
+      >
+        <option value="">{prompt}</option>
+        {options.map((option) => (
+          <option key={option} value={option}>
+            {option}
+          </option>
+        ))}
+      </select>
+      {browsed && (
+        <button type="button" class="small" onClick={() => choose(browsed)}>
+          {verb}
+        </button>
+      )}
+    </span>
   );
 }
 

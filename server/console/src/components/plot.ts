@@ -12,6 +12,9 @@ const LIMIT_FACTOR_MAX = 4;
 
 const RING_RADIUS_PX = 3.5;
 
+/** The room beside the labels of the value axis. */
+const AXIS_MARGIN_PX = 8;
+
 /** A shorter drag is a click or a tap. */
 const DRAG_PX_MIN = 8;
 
@@ -197,6 +200,15 @@ function valueRange(low: number, high: number, { max = 0, limit }: PlotProps): u
   return [Math.min(0, low * 1.05), showsLimit ? Math.max(top, limit.value * 1.05) : top];
 }
 
+/** The width that the longest label needs. There are no labels before the first layout. */
+function axisWidthPx({ ctx }: uPlot, labels: string[] | null, font: string): number {
+  ctx.save();
+  ctx.font = font;
+  const widths = (labels ?? []).map((label) => ctx.measureText(label).width);
+  ctx.restore();
+  return Math.ceil(Math.max(0, ...widths)) + AXIS_MARGIN_PX;
+}
+
 export function createPlot(
   element: HTMLElement,
   props: () => PlotProps,
@@ -205,9 +217,10 @@ export function createPlot(
 ): uPlot {
   const { data, format = formatNumber, isStacked, onSelect } = props();
   const style = getComputedStyle(element);
+  const font = `11px ${style.fontFamily}`;
   const axis: uPlot.Axis = {
     stroke: style.color,
-    font: `11px ${style.fontFamily}`,
+    font,
     grid: { stroke: style.borderTopColor, width: 1 },
     ticks: { show: false },
   };
@@ -246,7 +259,7 @@ export function createPlot(
       },
       {
         ...axis,
-        size: isStacked ? 44 : 68,
+        size: (plot, labels) => Math.max(isStacked ? 44 : 68, axisWidthPx(plot, labels, font)),
         space: 26,
         ...(TICKS.has(format) && { incrs: TICKS.get(format) }),
         values: (_, ticks) => ticks.map(format),

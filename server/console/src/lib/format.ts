@@ -20,9 +20,27 @@ const numeric = (format: (value: number) => string) => (value: Value | undefined
 const WHOLE = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 });
 const PRECISE = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3 });
 
-export const formatNumber = numeric((value) =>
-  value > 0 && value < 0.001 ? '<0.001' : (Math.abs(value) >= 100 ? WHOLE : PRECISE).format(value),
-);
+const SCIENTIFIC = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3, notation: 'scientific' });
+
+const formatDouble = numeric((value) => {
+  // A double lacks the last digits of such a number.
+  if (Math.abs(value) > Number.MAX_SAFE_INTEGER) return `≈${SCIENTIFIC.format(value)}`;
+  if (value > 0 && value < 0.001) return '<0.001';
+  return (Math.abs(value) >= 100 ? WHOLE : PRECISE).format(value);
+});
+
+/** An integer that arrives as a string keeps all its digits. */
+export const formatNumber = (value: Value | undefined) =>
+  typeof value === 'string' && /^-?\d+$/.test(value) ? WHOLE.format(BigInt(value)) : formatDouble(value);
+
+/** Orders the values of one column, with NULL first. Its BIGINT and DECIMAL values have one scale, and compare exactly. */
+export function compareNumbers(a: Value | undefined, b: Value | undefined): number {
+  const difference = (toNumber(a) ?? -Number.MAX_VALUE) - (toNumber(b) ?? -Number.MAX_VALUE);
+  const isExact = (value: Value | undefined): value is string =>
+    typeof value === 'string' && /^-?\d+(\.\d+)?$/.test(value);
+  if (difference !== 0 || !isExact(a) || !isExact(b)) return difference;
+  return Number(BigInt(a.replace('.', '')) - BigInt(b.replace('.', '')));
+}
 
 /** Average active sessions. */
 export const formatLoad = numeric((value) => (value > 0 && value < 0.01 ? '<0.01' : formatNumber(value.toFixed(2))));

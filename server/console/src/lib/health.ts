@@ -6,6 +6,8 @@ export interface Condition {
   status: string;
   /** Why a source of the node cannot be read. */
   failure?: string;
+  /** A table that the node cannot push, and why. */
+  tableProblem?: string;
   findings?: { severity: 'warning' | 'critical' };
   /** Whether the node stopped pushing because it was removed from its agent. */
   isRetired?: boolean;
@@ -17,7 +19,7 @@ export interface Health {
 }
 
 /** The node's worst problem. */
-export function health({ status, failure, findings, isRetired }: Condition): Health {
+export function health({ status, failure, tableProblem, findings, isRetired }: Condition): Health {
   if (status === 'removed') return { label: 'removed', tone: 'neutral' };
   if (isRetired) return { label: 'retired', tone: 'neutral' };
   if (status === 'stopped') return { label: 'stopped', tone: 'neutral' };
@@ -27,6 +29,7 @@ export function health({ status, failure, findings, isRetired }: Condition): Hea
   if (findings?.severity === 'critical') return { label: 'critical', tone: 'critical' };
   if (failure) return { label: 'source failing', tone: 'warning' };
   if (status !== 'up') return { label: status, tone: 'warning' };
+  if (tableProblem) return { label: 'table failing', tone: 'warning' };
   return findings ? { label: 'warning', tone: 'warning' } : { label: 'up', tone: 'good' };
 }
 

@@ -145,6 +145,7 @@ ORDER BY l.seconds DESC, l.waiting_id LIMIT ${WAITS_MAX}`);
       table="lock_waits"
       query={query}
       limit={WAITS_MAX}
+      actionsNeed="CONNECTION_ADMIN"
       empty="No session is waiting for a lock."
       missing="No database has reported lock waits."
     >

@@ -241,6 +241,7 @@ LIMIT ${FINDINGS_MAX}`);
       query={findings}
       extras={[rules, hosts.query]}
       limit={FINDINGS_MAX}
+      actionsNeed={shown.length > 0 ? 'NODE_ADMIN' : undefined}
       note={time.isPast && shown.length > 0 && pastNote}
       empty={empty}
       missing="This cluster has no rules."

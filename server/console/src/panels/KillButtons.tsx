@@ -14,9 +14,14 @@ export interface Target extends NodeKey {
   user: string | null;
   host: string | null;
   info: string | null;
+  /** The session's state, or else its command. */
+  state: string | null;
   /** The address of the session's TiDB server, if it is not the node that reported it. */
   instance?: string | null;
 }
+
+/** PostgreSQL's states of a session without a statement start with `idle`, and MySQL's command is `Sleep`. */
+const isIdle = ({ state }: Target) => /^(idle|sleep$)/i.test(state ?? '');
 
 function restrictionOf(target: Target, lacking: Lacking): string | undefined {
   if (target.status !== 'up') return `The node's sessions are ${target.status}.`;
@@ -53,7 +58,7 @@ export function KillButtons({ target, lacking, only }: Props) {
     statement: sql`KILL QUERY ${integer(target.id)} ${onNode}`.text,
     verb: 'Kill query',
     isDestructive: true,
-    done: `The query of session ${target.id} on ${node} was killed.`,
+    done: `Any statement that session ${target.id} on ${node} was still running was cancelled.`,
   });
   const killSession = () => ({
     title: 'Kill this session?',
@@ -66,7 +71,8 @@ export function KillButtons({ target, lacking, only }: Props) {
   const shared = { privilege: 'CONNECTION_ADMIN', restriction, class: only && 'danger' } as const;
   return (
     <span class="buttons">
-      {only !== 'session' && (
+      {only === 'query' && isIdle(target) && <small>Session {target.id} runs no statement anymore.</small>}
+      {only !== 'session' && !isIdle(target) && (
         <ChangeButton {...shared} confirmation={killQuery}>
           Kill query
         </ChangeButton>

@@ -24,7 +24,6 @@ const IS_ACTIVE = sql`COALESCE(state, '') <> 'idle' AND
 
 interface Session extends Target {
   db: string | null;
-  state: string | null;
   time: string | null;
   digest: string | null;
 }
@@ -83,6 +82,7 @@ LIMIT ${SESSIONS_MAX}`);
       table="processlist"
       query={query}
       limit={SESSIONS_MAX}
+      actionsNeed="CONNECTION_ADMIN"
       empty={filter === 'all' ? 'No sessions.' : 'No session is active.'}
       missing="No database has reported sessions."
     >

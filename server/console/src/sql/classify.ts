@@ -34,6 +34,23 @@ export function sessionEffect(statement: string): 'begin' | 'end' | 'setting' | 
   return SETTING.test(statement) ? 'setting' : undefined;
 }
 
+const CHANGES_SETTINGS = startsWith('SET CONFIG|UPDATE|RESUME CHANGE|ROLLBACK CHANGE');
+const QUOTED_OR_COMMENT = new RegExp(
+  String.raw`'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|\x60[^\x60]*\x60|${LINE_COMMENT}|${BLOCK_COMMENT}`,
+  'gs',
+);
+const WAIT = /(?<!(?:[=,.]|\bGUARD)\s*)\bWAIT\b\s*(\d[\w.]*)?\s*(?=$|;|(?:ENFORCE|FORCE|ROLLOUT|CANARY|IF|CHANGE)\b)/i;
+
+/** The time after a change's `WAIT`, which is empty if it has none. Undefined if the statement does not wait. */
+export function waitTime(statement: string): string | undefined {
+  if (!CHANGES_SETTINGS.test(statement)) return undefined;
+  const words = `${statement}\n`.replace(QUOTED_OR_COMMENT, (text) =>
+    /^['"`]/.test(text) ? (/^.(\d[\w.]*).$/.exec(text)?.[1] ?? ' _ ') : ' ',
+  );
+  const match = WAIT.exec(words);
+  return match ? (match[1] ?? '') : undefined;
+}
+
 /** A service can declare any setting secret, so every value of a setting counts. */
 const SETS_SECRET = /\b(?:IDENTIFIED|SET\b.*\bCONFIG|UPDATE\b.*\bSET)\b/is;
 

@@ -25,6 +25,8 @@ export interface Measure extends Choice {
   nodes: string;
   /** Combines the rows of one series in one sample. */
   aggregate: keyof typeof FUNCTIONS;
+  /** Whether each node's rows of a series are first added up, so that `aggregate` combines nodes. */
+  isPerNode?: boolean;
   range: { first: Sql; last: Sql; step: Sql };
 }
 
@@ -85,13 +87,20 @@ function hasUnknownKey(measure: Measure): Sql {
 /** Renames the user's columns first, so that none can be mistaken for an alias. */
 function ratePoints(measure: Measure, step: Sql): Sql {
   const { table, column, key, range } = measure;
-  return sql`(
-  SELECT t.sample_id, t.bucket AS started_at, t.sampled_at, ${originName(measure)} AS origin,
+  const rows = sql`(
+  SELECT t.sample_id, t.bucket AS started_at, t.sampled_at, ${NODE_NAME} AS node, ${originName(measure)} AS origin,
     ${seriesName(measure)} AS series, ${pushed(measure, column)} AS value,
     t.is_lower_bound, ${hasUnknownKey(measure)} AS has_unknown_key
   FROM rates(${historyOf(table)}, ${range.first}, ${range.last}, ${step}, ${key.join(', ')}, ${column}) t
   WHERE ${onNodes(measure)}
 ) p`;
+  if (!measure.isPerNode) return rows;
+
+  return sql`(
+  SELECT sample_id, MAX(started_at) AS started_at, MAX(sampled_at) AS sampled_at, origin, series, SUM(value) AS value,
+    MAX(is_lower_bound) AS is_lower_bound, has_unknown_key
+  FROM ${rows} GROUP BY sample_id, node, origin, series, has_unknown_key
+) n`;
 }
 
 /** Omits the rows of nodes whose table was stale. The status comes from `readings`, because a table may have its own. */
@@ -99,13 +108,17 @@ function valuePoints(measure: Measure): Sql {
   const { table, column, range } = measure;
   const isRead = readsPeaks(measure) ? sql`TRUE` : sql`(sample_id % ${range.step} = 0 OR sample_id = ${range.last})`;
   const selected = sql`${onNodes(measure)} AND sample_id BETWEEN ${range.first} AND ${range.last} AND ${isRead}`;
-  return sql`(
-  SELECT t.sample_id, ${seriesName(measure)} AS series, CAST(${pushed(measure, column)} AS DOUBLE) AS value
+  const rows = sql`(
+  SELECT t.sample_id, ${NODE_NAME} AS node, ${seriesName(measure)} AS series,
+    CAST(${pushed(measure, column)} AS DOUBLE) AS value
   FROM (SELECT * FROM ${historyTable(table)} WHERE ${selected}) t
   WHERE NOT EXISTS (
     SELECT 1 FROM (SELECT * FROM readings(${historyOf(table)}, ${range.first}, ${range.last}) WHERE ${selected}) r
     WHERE r.status <> 'up' AND r.sample_id = t.sample_id AND r.node_type = t.node_type AND r.node_id = t.node_id)
 ) p`;
+  if (!measure.isPerNode) return rows;
+
+  return sql`(SELECT sample_id, series, SUM(value) AS value FROM ${rows} GROUP BY sample_id, node, series) n`;
 }
 
 /** The largest series, each with the number of all series. */

@@ -55,6 +55,9 @@ export const list = (values: string[]) => fragment(values.map(quote).join(', '))
 /** Separates at least one fragment by commas. */
 export const joined = (parts: Sql[]) => parts.reduce((all, part) => sql`${all}, ${part}`);
 
+export const unionAll = ([first = sql``, ...rest]: Sql[]) =>
+  rest.reduce((all, part) => sql`${all}\nUNION ALL ${part}`, first);
+
 /** Marks a part that changes as a live range advances, so that a panel keeps its rows meanwhile. */
 export const transient = (part: Sql): Sql => ({ ...part, identity: '' });
 

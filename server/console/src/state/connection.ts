@@ -27,6 +27,7 @@ const HEARTBEAT = sql`SELECT NOW(6) AS now, CURRENT_USER() AS user, factor FROM 
 
 export function useHeartbeat(session: Session): Connection {
   const { answer, receivedAtMs, error } = useQuery<{ now: string; user: string; factor: number }>(HEARTBEAT, {
+    isUrgent: true,
     timeoutMs: HEARTBEAT_MS,
     pollMsMax: HEARTBEAT_MS,
   });

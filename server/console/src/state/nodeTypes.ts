@@ -6,7 +6,7 @@ import type { Condition } from '../lib/health';
 import { nodeTypes, sum } from '../lib/nodeTypes';
 import type { NodeKey } from '../sql/nodes';
 import { identifier, onlyIf, sql, type Sql } from '../sql/template';
-import { findingsByNode, findingTitles, NODES_MAX, RETIRED_LABEL } from './nodes';
+import { findingsByNode, findingTitles, NODES_MAX, RETIRED_LABEL, TABLE_PROBLEMS } from './nodes';
 import { useTime } from './time';
 import { isSettled, useQuery } from './useQuery';
 
@@ -14,17 +14,19 @@ interface ConditionRow {
   status: string;
   is_retired: string;
   failure: string | null;
+  table_problem: string | null;
   severity: 'warning' | 'critical' | null;
 }
 
-const conditionOf = ({ status, is_retired, failure, severity }: ConditionRow): Condition => ({
+const conditionOf = ({ status, is_retired, failure, table_problem, severity }: ConditionRow): Condition => ({
   status,
   isRetired: is_retired === '1',
   failure: failure ?? undefined,
+  tableProblem: table_problem ?? undefined,
   findings: severity ? { severity } : undefined,
 });
 
-/** A subquery with every node's condition. It does without sources or findings if they are absent or hidden. */
+/** A subquery with every node's condition. It does without the parts that are absent or hidden. */
 export function useConditions() {
   const time = useTime();
   const failures = sql`
@@ -33,6 +35,7 @@ FROM ${time.table('sources', 'lastKnown')} WHERE state = 'failing' GROUP BY node
   const findings = findingsByNode(time);
   const sourcesProbe = useQuery(sql`${failures} LIMIT 0`, { once: true });
   const findingsProbe = useQuery(sql`${findings} LIMIT 0`, { once: true });
+  const tablesProbe = useQuery(onlyIf(!time.isPast, sql`${TABLE_PROBLEMS} LIMIT 0`), { once: true });
   const join = (query: Sql, alias: Sql) =>
     sql`LEFT JOIN (${query}) ${alias} ON ${alias}.node_type = n.node_type AND ${alias}.node_id = n.id`;
   const noText = sql`CAST(NULL AS CHAR)`;
@@ -40,12 +43,14 @@ FROM ${time.table('sources', 'lastKnown')} WHERE state = 'failing' GROUP BY node
 SELECT n.node_type, n.id AS node_id, n.status, n.status_since, NULLIF(n.version, '') AS version,
   IF(n.status <> 'up' AND JSON_CONTAINS_PATH(n.labels, 'one', ${`$."${RETIRED_LABEL}"`}), 1, 0) AS is_retired,
   ${sourcesProbe.answer ? sql`s.failure` : noText} AS failure, ${findingsProbe.answer ? sql`f.names` : noText} AS names,
+  ${tablesProbe.answer ? sql`t.table_problem` : noText} AS table_problem,
   ${findingsProbe.answer ? sql`CASE WHEN f.critical > 0 THEN 'critical' WHEN f.critical = 0 THEN 'warning' END` : noText} AS severity
 FROM ${time.nodes} n
 ${sourcesProbe.answer ? join(failures, sql`s`) : sql``}
 ${findingsProbe.answer ? join(findings, sql`f`) : sql``}
+${tablesProbe.answer ? join(TABLE_PROBLEMS, sql`t`) : sql``}
 )`;
-  const probes = [sourcesProbe, findingsProbe];
+  const probes = [sourcesProbe, findingsProbe, ...(time.isPast ? [] : [tablesProbe])];
   const isReady = probes.every(isSettled) || conditions.obstacle !== undefined;
   return { table: onlyIf(isReady, conditions), probes };
 }
@@ -65,11 +70,12 @@ const REMOVED_KEPT = 1000;
 export function useNodeTypes(conditions: Conditions) {
   const { from } = useTime();
   const query = useQuery<GroupRow>(sql`
-SELECT node_type, status, is_retired, severity, MIN(failure) AS failure,
+SELECT node_type, status, is_retired, severity, MIN(failure) AS failure, MIN(table_problem) AS table_problem,
   IF(status = 'removed', NULL, version) AS version, COUNT(*) AS nodes,
   COUNT(IF(status = 'removed' AND status_since >= ${from}, 1, NULL)) AS removed_in_range
 FROM ${conditions.table} c
-GROUP BY node_type, status, is_retired, severity, c.failure IS NULL, IF(status = 'removed', NULL, c.version)
+GROUP BY node_type, status, is_retired, severity, c.failure IS NULL, c.table_problem IS NULL,
+  IF(status = 'removed', NULL, c.version)
 LIMIT ${NODES_MAX}`);
   const types = useMemo(
     () =>
@@ -106,10 +112,10 @@ export function useNotableNodes(conditions: Conditions, column: string) {
   const percent = sql`i.${identifier(column)}`;
   const query = useQuery<NodeKey & ConditionRow & { names: string | null; percent: number | null }>(sql`
 SELECT * FROM (
-SELECT c.node_type, c.node_id, c.status, is_retired, failure, severity, names, ${percent} AS percent,
+SELECT c.node_type, c.node_id, c.status, is_retired, failure, table_problem, severity, names, ${percent} AS percent,
   ROW_NUMBER() OVER (PARTITION BY c.node_type ORDER BY
     CASE WHEN c.status = 'down' OR severity = 'critical' OR (failure IS NOT NULL AND c.status <> 'up') THEN 0
-      WHEN c.status <> 'up' OR severity IS NOT NULL OR failure IS NOT NULL THEN 1 ELSE 2 END,
+      WHEN c.status <> 'up' OR COALESCE(severity, failure, table_problem) IS NOT NULL THEN 1 ELSE 2 END,
     ${percent} DESC, c.node_id) AS place,
   COUNT(*) OVER (PARTITION BY c.node_type) AS size
 FROM ${conditions.table} c

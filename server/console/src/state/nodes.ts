@@ -5,7 +5,7 @@ import { INCIDENT_RULE, ruleTitle } from '../lib/findings';
 import { groupBy } from '../lib/group';
 import { hasEnded, type Condition } from '../lib/health';
 import { nodeName, type NodeKey } from '../sql/nodes';
-import { sql } from '../sql/template';
+import { onlyIf, sql } from '../sql/template';
 import { useTime, type TimeWindow } from './time';
 import { useQuery } from './useQuery';
 
@@ -81,6 +81,11 @@ WHERE node_id IS NOT NULL AND severity <> 'info' AND fired_at <= ${time.to}
   AND (resolved_at IS NULL OR resolved_at > ${time.to})
 GROUP BY node_type, node_id`;
 
+/** One table that each node cannot push. These problems have no history. */
+export const TABLE_PROBLEMS = sql`
+SELECT node_type, node_id, MIN(CONCAT(table_name, ': ', message)) AS table_problem
+FROM cluster_agents WHERE table_name IS NOT NULL GROUP BY node_type, node_id`;
+
 /** Removed nodes come last, so the limit cuts them first. */
 export function useNodes() {
   const time = useTime();
@@ -96,8 +101,12 @@ WHERE state = 'failing'
 LIMIT ${NODES_MAX}`);
   const findings = useQuery<FindingsRow>(sql`${findingsByNode(time)}
 LIMIT ${NODES_MAX}`);
+  const tables = useQuery<NodeKey & { table_problem: string }>(
+    onlyIf(!time.isPast, sql`${TABLE_PROBLEMS} LIMIT ${NODES_MAX}`),
+  );
 
   const nodes = useMemo(() => {
+    const tableProblems = new Map(tables.answer?.rows.map((row) => [nodeName(row), row.table_problem]));
     const findingsOf = new Map(findings.answer?.rows.map((row) => [nodeName(row), summarize(row)]));
     const failing = groupBy(sources.answer?.rows ?? [], nodeName);
     return (query.answer?.rows ?? []).map((row): FleetNode => {
@@ -112,10 +121,11 @@ LIMIT ${NODES_MAX}`);
       const since = failures && !hasEnded(row.status) ? failures[0].last_success : (findingsSince ?? row.status_since);
       const isRetired = row.status !== 'up' && RETIRED_LABEL in parseLabels(row.labels);
       const searchText = words.join(' ').toLowerCase();
-      return { ...row, failure, findings: own, since, isRetired, labelList: labels, searchText };
+      const tableProblem = tableProblems.get(nodeName(row));
+      return { ...row, failure, tableProblem, findings: own, since, isRetired, labelList: labels, searchText };
     });
-  }, [query.answer, sources.answer, findings.answer]);
-  return { query, sources, findings, nodes };
+  }, [query.answer, sources.answer, findings.answer, tables.answer]);
+  return { query, sources, findings, tables, nodes };
 }
 
 export type Fleet = ReturnType<typeof useNodes>;

@@ -10,7 +10,7 @@ import {
 } from '../lib/tables';
 import { nodeCondition } from '../sql/nodes';
 import { historyOf } from '../sql/pushed';
-import { onlyIf, sql, type Sql } from '../sql/template';
+import { onlyIf, sql, unionAll, type Sql } from '../sql/template';
 import { useTime } from './time';
 import { useQuery, type QueryState } from './useQuery';
 
@@ -20,6 +20,12 @@ const NODE_TABLES_MAX = 1000;
 
 /** The server visits every node of every listed table. */
 const LIST_POLL_MS = 10_000;
+
+/** A removed node's tables are found by reading each table's history. */
+const SAMPLED_TABLES_MAX = 100;
+
+/** The SDKs push their declarations as a table, which the options of the other tables show. */
+const IS_LISTED = sql`table_name <> 'table_declarations'`;
 
 export const NO_HISTORY = 'This list has no history, and shows the present.';
 
@@ -39,7 +45,7 @@ export function useTables(kinds: 'all' | 'custom') {
   const stored = useQuery<TableSummary>(
     sql`
 SELECT table_name, kind, nodes, stale_nodes, row_count, oldest_received_at, newest_received_at
-FROM information_schema.pushed_tables WHERE ${kinds === 'all' ? sql`TRUE` : sql`kind = 'custom'`}
+FROM information_schema.pushed_tables WHERE ${IS_LISTED} AND ${kinds === 'all' ? sql`TRUE` : sql`kind = 'custom'`}
 LIMIT ${TABLES_MAX}`,
     { pollMs: LIST_POLL_MS },
   );
@@ -66,7 +72,7 @@ export type Tables = ReturnType<typeof useTables>;
 function useParts(condition: Sql, past?: Sql) {
   const current = sql`
 SELECT table_name, kind, node_type, node_id, status, row_count, received_at
-FROM information_schema.node_tables WHERE ${condition}`;
+FROM information_schema.node_tables WHERE ${condition} AND ${IS_LISTED}`;
   const stored = useQuery<NodeTable>(sql`${past ?? current}
 ORDER BY status = 'stopped', status = 'up', node_type, node_id LIMIT ${NODE_TABLES_MAX}`);
   const problems = useQuery<Problem>(
@@ -81,8 +87,32 @@ ORDER BY status = 'stopped', status = 'up', node_type, node_id LIMIT ${NODE_TABL
 
 export type NodeTables = ReturnType<typeof useParts>;
 
-/** The tables of one node at present. */
-export const useTablesOfNode = (node: string) => useParts(nodeCondition(node));
+/** The tables of one node at present. If it has none anymore, those at the selected time. */
+export function useTablesOfNode(node: string): NodeTables & { isSampled: boolean } {
+  const { isPast, sample } = useTime();
+  const current = useParts(nodeCondition(node));
+  const isSampled = isPast && current.query.answer?.rows.length === 0;
+  const candidates = useQuery<NodeTable>(
+    onlyIf(
+      isSampled,
+      sql`
+SELECT h.table_name, p.kind FROM information_schema.history_tables h
+JOIN information_schema.pushed_tables p ON p.table_name = h.table_name
+WHERE ${sample} BETWEEN first_sample_id AND last_sample_id AND h.${IS_LISTED}
+ORDER BY p.kind = 'built-in', h.table_name LIMIT ${SAMPLED_TABLES_MAX}`,
+    ),
+  );
+  const readings = (candidates.answer?.rows ?? []).map(
+    ({ table_name, kind = '' }) => sql`
+SELECT ${table_name} AS table_name, ${kind} AS kind, node_type, node_id, status, row_count, received_at
+FROM readings(${table_name}, ${sample}, ${sample}) WHERE ${nodeCondition(node)}`,
+  );
+  const sampled = useQuery<NodeTable>(onlyIf(readings.length > 0, unionAll(readings)));
+  if (!isSampled) return { ...current, isSampled };
+
+  const query = readings.length > 0 ? sampled : candidates;
+  return { ...current, query, rows: query.answer?.rows ?? [], isSampled };
+}
 
 /** The node types that push a table at present. Runs no query unless `isNeeded`. */
 export function useTypesOfTable(table: string, isNeeded: boolean): string[] {

@@ -4,6 +4,7 @@ import { createContext } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from '../api/http';
 import { isDenied, isMissingData, query, unknownTable, type Answer, type QueryOptions } from '../api/query';
+import { slots } from '../lib/slots';
 import type { Sql, TableUse } from '../sql/template';
 
 const POLL_MS = 5000;
@@ -11,6 +12,12 @@ const POLL_MS_MAX = 60_000;
 
 /** An expensive query is repeated less often: the pause is at least this many times its time on the server. */
 const PAUSE_FACTOR = 5;
+
+/**
+ * A browser opens six connections to a replica, and without a quorum each query holds one until its timeout. The other
+ * two stay free for the queries that report the outage, and for the user's own requests.
+ */
+const inSlot = slots(4);
 
 export interface QueryState<Row> {
   sql: Sql;
@@ -28,6 +35,8 @@ export const isSettled = ({ answer, error, sql }: QueryState<unknown>) =>
 interface Options extends Pick<QueryOptions, 'consistency' | 'timeoutMs'> {
   /** Whether to run the query only until it succeeds. */
   once?: boolean;
+  /** Whether the query reports an outage, and so must not wait for others. */
+  isUrgent?: boolean;
   pollMs?: number;
   pollMsMax?: number;
 }
@@ -44,7 +53,7 @@ export const refreshAll = () => void refreshes.dispatchEvent(new Event('refresh'
 
 export function useQuery<Row>(
   sql: Sql,
-  { consistency, timeoutMs, once, pollMs = POLL_MS, pollMsMax = POLL_MS_MAX }: Options = {},
+  { consistency, timeoutMs, once, isUrgent, pollMs = POLL_MS, pollMsMax = POLL_MS_MAX }: Options = {},
 ): QueryState<Row> {
   const catalog = useContext(CatalogContext);
   const blocker = sql.uses?.find((use) => catalog(use) !== 'possible');
@@ -83,7 +92,9 @@ export function useQuery<Row>(
     const poll = async () => {
       while (!signal.aborted) {
         isRefreshWanted = false;
-        if (!document.hidden && latest.current.text !== settledText) await run(latest.current);
+        if (!document.hidden && latest.current.text !== settledText) {
+          await (isUrgent ? run(latest.current) : inSlot(() => run(latest.current)));
+        }
 
         await new Promise<void>((resolve) => {
           wake = resolve;
@@ -100,7 +111,7 @@ export function useQuery<Row>(
     document.addEventListener('visibilitychange', refresh, { signal });
     void poll();
     return () => abort.abort();
-  }, [key, consistency, timeoutMs, once, pollMs, pollMsMax]);
+  }, [key, consistency, timeoutMs, once, isUrgent, pollMs, pollMsMax]);
 
   if (blocker && !sql.obstacle && catalog(blocker) === 'absent') return { sql, error: unknownTable(blocker.table) };
   return state.key === key ? { ...state, sql, isOutdated: state.text !== sql.text } : { sql };

@@ -294,6 +294,14 @@ test('a report compares with a baseline and can be downloaded', async () => {
   await tab.checkAccessibility();
   await button(page, 'Statements').click();
   await sees(tab.panel(/^Top statements/), ORDERS, hostile);
+  await page.setViewportSize({ width: 1280, height: 800 });
+  const statement = await tab
+    .panel(/^Top statements/)
+    .getByText(ORDERS)
+    .first()
+    .boundingBox();
+  assert.ok(statement && statement.width > 200, `the statement is ${statement?.width} pixels wide`);
+  await tab.checkPhoneLayout();
   assert.match(await tab.download('Download HTML'), /^\s*<!DOCTYPE html>.*A statement slowed/s);
 });
 
@@ -510,7 +518,7 @@ test("after the leader is lost, its page is stale and a follower's page continue
   await sees(surviving.page.getByRole('alert'), 'Data is stale');
   await surviving.page.context().setOffline(false);
   await surviving.page.getByText('Data is stale').waitFor({ state: 'detached' });
-  await sees(surviving.rows('Unum replicas').nth(index), 'follower');
+  await sees(surviving.rows('Unum replicas').nth(index), /unreachable|down/);
   await sees(surviving.rows('Unum replicas'), 'leader');
   for (const each of [lost, surviving]) each.checkErrors(/net::ERR_|status of 50[34]/);
 });

@@ -8,6 +8,7 @@ import { seriesValues } from '../../src/sql/measure';
 import { sql } from '../../src/sql/template';
 import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
+import { diagnoseWith } from './diagnosis';
 import { publishSetting, register, startCounting } from './publisher';
 import { button, sees, Tab, until } from './tab';
 
@@ -429,7 +430,7 @@ async function failWaits(delay?: Promise<void>): Promise<void> {
 test('a failed change is an error, and cannot be sent again', async (context) => {
   context.after(() => page.unrouteAll({ behavior: 'wait' }));
   await failWaits();
-  await assertFailsOnce("SET CONFIG bank greeting = 'bye' WAIT", 'change 7 failed');
+  await assertFailsOnce("SET CONFIG bank greeting = 'bye' WAIT 10s", 'change 7 failed');
 });
 
 test('an expired WAIT is an error, and cannot be sent again', async () => {
@@ -442,7 +443,7 @@ test('a failure is shown although its dialog was closed', async (context) => {
   await failWaits(new Promise((resolve) => (respond = resolve)));
   await tab.go('rules');
   await tab.go('sql');
-  await tab.run("SET CONFIG bank greeting = 'bye' WAIT");
+  await tab.run("SET CONFIG bank greeting = 'bye' WAIT 10s");
   await button(tab.dialog, 'Run statement').click();
   await page.goBack();
   await tab.dialog.waitFor({ state: 'detached' });
@@ -530,17 +531,7 @@ test("a diagnosis's change does not overwrite a later one", async (context) => {
     sql: "SET CONFIG 'db/db_1' `greeting` = 'hi'",
     action: { type: 'set_config', node: 'db/db_1', key: 'greeting', value: 'hi' },
   };
-  const time = '2020-01-01T00:00:00Z';
-  const details = JSON.stringify({
-    ...{ kind: 'slow', severity: 'warning', node: 'db/db_1', summary: 'Slow', statement: null, db_time_s: null },
-    ...{ started_at: time, last_seen: time, next_steps: [step], chain: [], effects: [], changes: [] },
-    ...{ details: [], ruled_out: [], not_checked: [] },
-  });
-  const json = { rows: [{ status: 'incident', details }], warnings: [], elapsed_us: 0 };
-  await page.route('**/v1/query', (route) =>
-    route.request().postData()?.includes('diagnose(') ? route.fulfill({ json }) : route.continue(),
-  );
-  context.after(() => page.unrouteAll({ behavior: 'wait' }));
+  context.after(await diagnoseWith(tab, 'db/db_1', [step]));
   await tab.go('incident?nodes=db/db_1');
   await page.reload();
   await button(tab.panel('Diagnosis'), 'Change setting').click();

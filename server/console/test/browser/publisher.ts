@@ -38,12 +38,14 @@ export async function register(tab: Tab, name: string, description: Description 
   const { epoch } = (await tab.post('ingest/register', { node, instance: { id } })) as { epoch: number };
   let sequence = 0;
   return {
-    push: (tables: Tables = {}) =>
+    /** `refused` has the tables that could not be collected. */
+    push: (tables: Tables = {}, refused: { table: string; why: string }[] = []) =>
       tab.post('ingest/publish', {
         node: { key: node, ttl_ms: TTL_MS, ...description },
         epoch,
         sequence: ++sequence,
         tables: Object.entries(tables).map(snapshot),
+        refused,
       }),
     stop: () => tab.post('ingest/release', { node, epoch, stopped: true }),
     remove: () => tab.post('ingest/release', { node, epoch, remove: true }),

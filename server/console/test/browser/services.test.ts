@@ -3,8 +3,10 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
+import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
-import { register, startCounting } from './publisher';
+import { diagnoseWith } from './diagnosis';
+import { publishSetting, register, startCounting } from './publisher';
 import { advance, startServing, type Server } from './service';
 import { button, sees, Tab, until } from './tab';
 
@@ -16,12 +18,6 @@ const tab = await Tab.logIn(browser, url, 'ann', password);
 const { page } = tab;
 afterEach(() => tab.checkErrors());
 await tab.query('ALTER HISTORY INTERVAL 1 HOUR');
-
-async function logInWith(user: string, grants: string[]): Promise<Tab> {
-  await tab.query(`CREATE USER ${user} IDENTIFIED BY '${password}'`);
-  for (const grant of grants) await tab.query(`GRANT ${grant} TO ${user}`);
-  return Tab.logIn(browser, url, user, password);
-}
 
 /** Starts four nodes whose requests take 100 ms, and takes the samples that a rollout needs. */
 async function startService(type: string): Promise<Server[]> {
@@ -76,7 +72,7 @@ test('the form starts an experiment without a guard rule', async () => {
   await page.getByLabel('New value').fill('90');
   await button(page, 'Dry run').click();
   await button(page, 'Apply to 4 nodes').click();
-  await sees(tab.dialog, 'ROLLOUT 25%, 100% BAKE 10m EXPERIMENT');
+  await sees(tab.dialog, 'ROLLOUT 25%, 100% BAKE 10m EXPERIMENT', 'get a verdict after 10 minutes');
   await tab.confirm('Apply change');
   const rollout = tab.panel(/^Rollout \d+$/);
   await sees(rollout, 'Stage 1 of 2: applying');
@@ -91,7 +87,7 @@ test("a team edits its type's rule, which keeps its type, and no other rule", as
   for (const type of ['web', 'api']) {
     await tab.query(`CREATE RULE ${type}_slow ON TYPE '${type}' SEVERITY INFO AS ${NO_ROWS}`);
   }
-  const team = await logInWith('tom', ['reader', 'CONFIG ON TYPE web']);
+  const team = await tab.logInNewUser('tom', ['reader', 'CONFIG ON TYPE web']);
   await team.go('rules/web_slow');
   await sees(team.rows('Status'), 'on web');
   await team.page.getByLabel('Hint').fill('Ask Tom');
@@ -147,4 +143,143 @@ test('the rate of a node that pushes rarely has no gap, and ends at the latest s
     rates.every((rate) => rate > 0 && rate < 1e6),
     String(rates),
   );
+});
+
+test('a program that cannot collect a table is not healthy', async () => {
+  await (await register(tab, 'cart/broken')).push({}, [{ table: 'baskets', why: 'stale: the provider panicked' }]);
+  await tab.go('overview');
+  await sees(tab.panel('Nodes').getByRole('group', { name: 'cart' }), '0 of 1 healthy', '1 table failing');
+  await tab.go('nodes?show=unhealthy');
+  await sees(tab.rows('All nodes', 'cart/broken'), 'table failing', 'baskets: stale: the provider panicked');
+  await tab.checkPhoneLayout();
+  await tab.go('nodes/cart/broken');
+  await sees(tab.panel('Summary'), 'table failing');
+  assert.equal(await tab.panel('Summary').locator('.badge.good').count(), 0);
+});
+
+test("a count's link clears the typed filter", async () => {
+  await (await register(tab, 'search/only')).push();
+  await tab.go('nodes?sort-node-types=Nodes.asc');
+  await page.getByLabel('Filter by name').fill('no such node');
+  await sees(tab.panel('All nodes'), 'No node matches');
+  await tab.rows('Node types', 'search').getByRole('link', { name: '1 up' }).click();
+  await sees(tab.rows('All nodes'), 'search/only');
+});
+
+test('declarations are not listed as a table', async () => {
+  const declared = { table_name: 'uploads', key_columns: '', counter_columns: 'done' };
+  await (await startCounting(tab, 'store/first', declared)).push([{ done: 1 }]);
+  await tab.go('nodes/store/first');
+  await sees(tab.panel('Rows'), 'uploads · 1 row');
+  assert.equal(await tab.rows('Pushed tables').count(), 1);
+  await tab.go('tables');
+  await sees(tab.rows('All tables'), 'uploads');
+  assert.equal(await tab.rows('All tables', 'table_declarations').count(), 0);
+});
+
+test("an average across nodes is that of each node's sum, unless single rows are chosen", async () => {
+  const nodes = [await register(tab, 'queue/a'), await register(tab, 'queue/b')];
+  const depths = [10, 1].map((depth, id) => ({ depth, id }));
+  for (const node of nodes) await node.push({ depths });
+  for (let i = 0; i < 2; i++) await tab.query('CREATE SAMPLE');
+  await tab.go('tables/depths');
+  const legend = tab.panel('History').locator('figcaption');
+  for (const [control, figure] of [
+    ['Sum', '22'],
+    ['Average', '11'],
+    ['Single rows', '5.5'],
+    ['Maximum', '10'],
+    ["Each node's sum", '11'],
+  ] as const) {
+    await button(page, control).click();
+    await sees(legend, new RegExp(`All rows${figure}$`));
+  }
+  await tab.checkPhoneLayout();
+
+  for (const node of nodes) await node.push({ depths });
+  await tab.query('CREATE SAMPLE');
+  await tab.go('tables/depths?rate=on&key=id&aggregate=average');
+  await sees(legend, /All rows0$/);
+});
+
+test('a down node can be removed, and its past page keeps its tables', async () => {
+  const node = await register(tab, 'cron/gone', { ttl_ms: 500 });
+  for (let i = 0; i < 2; i++) await node.push({ schedule: [{ job: 'backup' }] });
+  await tab.query('CREATE SAMPLE');
+  const [sample] = await tab.query('SELECT UNIX_TIMESTAMP(NOW()) + 1 AS s');
+  const isLater = `SELECT 1 FROM nodes WHERE id = 'gone' AND status = 'down' AND UNIX_TIMESTAMP(NOW()) > ${String(sample?.s)}`;
+  await until('the node is down', async () => (await tab.query(isLater)).length > 0);
+
+  await tab.go('nodes/cron/gone');
+  await tab.checkPhoneLayout();
+  await button(page, 'Remove node').press('Enter');
+  await sees(tab.dialog, "DROP NODE 'cron/gone'");
+  await tab.confirm('Remove node');
+  await sees(tab.panel('Summary'), 'This node was removed');
+  // The button is gone, so its card has the focus.
+  await tab.panel('Summary').and(page.locator(':focus')).waitFor();
+
+  await tab.go(`nodes/cron/gone?at=${atParam(Number(sample?.s) * 1000)}`);
+  await sees(tab.rows('Pushed tables'), 'schedule');
+  await sees(tab.rows('Rows'), 'backup');
+});
+
+test('a change that was rolled back says so, and a diagnosis does not offer it again', async (context) => {
+  const servers = await startService('auth');
+  const id = await start("SET CONFIG auth delay_ms = '900'");
+  await advance(tab, 'auth', servers);
+  const rollback = await start(`ROLLBACK CHANGE ${id}`);
+  await advance(tab, 'auth', servers);
+
+  await tab.go(`configuration?change=${id}`);
+  await sees(tab.panel(`Change ${id}`), '4 rolled back', `Change ${id}: rolled back.`);
+  await sees(tab.rows('Rollouts', "'900'"), 'rolled back', 'was 4 of 4');
+  assert.equal(await button(tab.panel(`Change ${id}`), 'Roll back').count(), 0);
+  await tab.checkPhoneLayout();
+  await button(tab.rows('Rollouts', `ROLLBACK CHANGE ${id}`), 'Undo rollback').click();
+  await sees(tab.dialog, `the value of change ${id} again`);
+  await tab.confirm('Cancel');
+
+  const steps = [id, rollback].map((change_id) => ({
+    text: 'Undo it.',
+    sql: `ROLLBACK CHANGE ${change_id}`,
+    action: { type: 'rollback_change', change_id },
+  }));
+  context.after(await diagnoseWith(tab, 'auth/auth_1', steps));
+  await tab.go('incident?nodes=auth');
+  await sees(tab.panel('Diagnosis'), `Change ${id} is already rolled back`, `Change ${rollback} is itself a rollback`);
+  assert.equal(await button(tab.panel('Diagnosis'), 'Roll back').count(), 0);
+});
+
+test('the dry run says that nothing can test a rollout, and arrow keys add no guard rule', async () => {
+  const setting = { key: 'mode', value: 'a', default_value: 'a', description: '' };
+  for (const id of ['a', 'b']) await publishSetting(tab, `plain/${id}`, setting);
+  for (let i = 0; i < 3; i++) await tab.query('CREATE SAMPLE');
+  await tab.go('configuration?nodes=plain&key=mode');
+  const form = tab.panel('Change a setting');
+  await form.getByRole('combobox', { name: 'Rollout' }).selectOption('guarded');
+  await page.getByLabel('New value').fill('b');
+  await button(page, 'Dry run').click();
+  await sees(form.getByRole('status'), 'The guard cannot test this rollout');
+
+  const rules = form.getByRole('combobox', { name: 'Guard rules' });
+  await sees(rules, 'node_down');
+  for (let i = 0; i < 3; i++) await rules.press('ArrowDown');
+  const third = await rules.getByRole('option').nth(3).innerText();
+  assert.equal(await button(form, /^Remove /).count(), 0);
+  await tab.checkPhoneLayout();
+  await rules.press('Enter');
+  assert.deepEqual(await button(form, /^Remove /).allInnerTexts(), [`${third} ×`]);
+  await button(page, 'Dry run').click();
+  await sees(form.getByRole('status'), 'a harmful change is rolled back');
+});
+
+test('disabling a rule says which rollout it pauses', async () => {
+  await startService('feed');
+  await tab.query(`CREATE RULE feed_late SEVERITY WARNING AS ${NO_ROWS}`);
+  const id = await start("SET CONFIG feed delay_ms = '90' ROLLOUT 1, 100% BAKE 1h GUARD feed_late");
+  await tab.go('rules/feed_late');
+  await button(page, 'Disable').click();
+  await sees(tab.dialog, `This rule guards rollout ${id}, which pauses without it.`);
+  await tab.confirm('Cancel');
 });

@@ -1,6 +1,7 @@
 // A browser tab with the console, which records errors.
 
 import assert from 'node:assert/strict';
+import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import axe from 'axe-core';
@@ -81,6 +82,16 @@ export class Tab {
     await tab.submitLogin(user, password);
     await button(tab.page, `Log out ${user}`).waitFor();
     return tab;
+  }
+
+  /** Creates a user with this tab's session, and logs that user in. */
+  async logInNewUser(user: string, grants: string[]): Promise<Tab> {
+    const browser = this.page.context().browser();
+    assert.ok(browser);
+    const password = randomUUID();
+    await this.query(`CREATE USER ${user} IDENTIFIED BY '${password}'`);
+    for (const grant of grants) await this.query(`GRANT ${grant} TO ${user}`);
+    return Tab.logIn(browser, this.url, user, password);
   }
 
   async submitLogin(user: string, password: string): Promise<void> {

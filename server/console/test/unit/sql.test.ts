@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isReadOnly, mayContainSecret, sessionEffect } from '../../src/sql/classify';
+import { isReadOnly, mayContainSecret, sessionEffect, waitTime } from '../../src/sql/classify';
 import { nodeCondition, rowsOf } from '../../src/sql/nodes';
 import { identifier, integer, quote, sql } from '../../src/sql/template';
 import { awkwardStrings, seeded } from '../random';
@@ -114,4 +114,18 @@ test('passwords, tokens and the values of settings count as secrets', () => {
   ];
   for (const statement of secrets) assert.equal(mayContainSecret(statement), true, statement);
   for (const statement of others) assert.equal(mayContainSecret(statement), false, statement);
+});
+
+test("a change's WAIT is found, and the same word elsewhere is not", () => {
+  const times = {
+    'SET CONFIG web a = 1 ROLLOUT 1, 100% WAIT': '',
+    'set config web a = 1 wait enforce;': '',
+    "UPDATE cluster_config SET value = 'x' WHERE `key` = 'a' WAIT 10m -- slow": '10m',
+    "RESUME CHANGE 7 WAIT '5s'": '5s',
+    "SET CONFIG wait a = 'WAIT'": undefined,
+    'SET CONFIG web mode = wait': undefined,
+    'SET CONFIG web a = 1 ROLLOUT 1, 100% GUARD `wait` /* WAIT */': undefined,
+    'SELECT 1 AS wait': undefined,
+  };
+  for (const [statement, time] of Object.entries(times)) assert.equal(waitTime(statement), time, statement);
 });

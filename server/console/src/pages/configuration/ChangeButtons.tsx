@@ -2,8 +2,9 @@
 
 import { query, type Answer } from '../../api/query';
 import { ChangeButton } from '../../components/Confirm';
-import { Warnings } from '../../components/messages';
+import { Notice, Warnings } from '../../components/messages';
 import { Result } from '../../components/Panel';
+import { isUndone } from '../../sql/changes';
 import { integer, sql } from '../../sql/template';
 import { setParams } from '../../state/route';
 import { useQuery } from '../../state/useQuery';
@@ -45,8 +46,17 @@ LEFT JOIN inspection.rollouts r ON r.change_id = c.id WHERE c.id = ${integer(id)
   };
 }
 
-/** `state` is that of the change's rollout, if it has one. `isOpen` tells whether some nodes have no outcome. */
-export function ChangeButtons({ id, state, isOpen }: { id: string; state: string; isOpen?: boolean }) {
+interface Props {
+  id: string;
+  /** That of the change's rollback or rollout, if it has one. */
+  state: string;
+  /** Whether some nodes have no outcome. */
+  isOpen?: boolean;
+  /** The change that this one rolls back. */
+  rollbackOf?: string | null;
+}
+
+export function ChangeButtons({ id, state, isOpen, rollbackOf }: Props) {
   const isAdvancing = ['applying', 'baking'].includes(state);
   const isHeld = ['paused', 'untested'].includes(state) || (state === 'failed' && isOpen === true);
   const pause = () => ({
@@ -83,7 +93,14 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
   });
   const rollBack = () => ({
     title: `Roll back change ${id}?`,
-    body: <RollbackPreview id={id} />,
+    body: (
+      <>
+        {rollbackOf && (
+          <Notice tone="warning">This undoes a rollback: the nodes get the value of change {rollbackOf} again.</Notice>
+        )}
+        <RollbackPreview id={id} />
+      </>
+    ),
     statement: sql`ROLLBACK CHANGE ${integer(id)}`.text,
     verb: 'Roll back',
     isDestructive: true,
@@ -112,9 +129,9 @@ export function ChangeButtons({ id, state, isOpen }: { id: string; state: string
           Stop
         </ChangeButton>
       )}
-      {!['rolling back', 'rolled back'].includes(state) && (
+      {!isUndone(state) && (
         <ChangeButton privilege="CONFIG" confirmation={rollBack}>
-          Roll back
+          {rollbackOf ? 'Undo rollback' : 'Roll back'}
         </ChangeButton>
       )}
     </span>

@@ -13,6 +13,7 @@ import { clusterTable } from '../../sql/pushed';
 import { identifier, joined, sql } from '../../sql/template';
 import { useLacking } from '../../state/capabilities';
 import { useRestriction } from '../../state/privileges';
+import { useRoles } from '../../state/roles';
 import { setParams } from '../../state/route';
 import { useAction } from '../../state/useAction';
 import { useQuery } from '../../state/useQuery';
@@ -46,6 +47,9 @@ const ROLLOUTS = {
 };
 
 const NO_NODES_EFFECT = 'The service has no nodes. Those that start later get the value.';
+
+const UNTESTED_EFFECT =
+  'The guard cannot test this rollout, so it stops as untested after its first stage. Add a guard rule, or give roles to the counters of the program.';
 
 interface Plan extends Answer<PlannedSetting> {
   /** The statement that was previewed. */
@@ -111,6 +115,8 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
   const rollout = isGroup ? form.rollout : 'all';
   const isGuarded = rollout === 'guarded' || rollout === 'experiment';
   const guard = isGuarded && form.guards.length > 0 ? sql`GUARD ${joined(form.guards.map(identifier))}` : sql``;
+  const isService = services?.some((service) => service.node_type === nodes) ?? false;
+  const isUntestable = useRoles(nodes, isService && isGuarded && form.guards.length === 0).tables?.length === 0;
   const ending = rollout === 'experiment' ? sql`${guard} EXPERIMENT` : guard;
   const change =
     form.label.trim() && isGroup
@@ -126,7 +132,10 @@ export function ChangeForm({ initialNodes, initialSetting }: { initialNodes: str
     }));
   };
   const target = (plan: Plan) => (plan.rows.length > 0 ? plural(plan.rows.length, 'node') : `the service ${nodes}`);
-  const effect = (plan: Plan) => (plan.rows.length > 0 ? ROLLOUTS[rollout].effect : NO_NODES_EFFECT);
+  const effect = (plan: Plan) => {
+    if (plan.rows.length === 0) return NO_NODES_EFFECT;
+    return isUntestable ? UNTESTED_EFFECT : ROLLOUTS[rollout].effect;
+  };
   const confirmation = (plan: Plan) => ({
     title: `Change ${setting} on ${target(plan)}?`,
     body: `${effect(plan)} It is rejected if the setting has changed since the dry run.`,

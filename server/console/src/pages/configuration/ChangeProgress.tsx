@@ -3,16 +3,18 @@
 import { Badge } from '../../components/Badge';
 import { LongText, NodeLink, SettingValue } from '../../components/cells';
 import { DataTable, textColumn, type Column } from '../../components/DataTable';
-import { Empty } from '../../components/messages';
+import { Empty, Notice } from '../../components/messages';
 import { Panel } from '../../components/Panel';
 import { groupBy } from '../../lib/group';
+import { CHANGES, type Outcome } from '../../sql/changes';
 import { nodeName } from '../../sql/nodes';
 import { integer, sql } from '../../sql/template';
-import { setParams } from '../../state/route';
+import { href, setParams } from '../../state/route';
 import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
 import { ChangeButtons } from './ChangeButtons';
 import type { ChangedSetting } from './Preview';
+import { toneOf } from './RolloutState';
 
 /** The user is watching a rollout. */
 const POLL_MS = 1000;
@@ -24,10 +26,7 @@ interface Progress extends ChangedSetting {
 }
 
 /** A change without nodes has one row, whose `node_id` is NULL. */
-type Row = (Progress | { node_id: null }) & {
-  change_state: string;
-  rollout_id: string | null;
-};
+type Row = (Progress | { node_id: null }) & Outcome & { rollback_of: string | null };
 
 const COLUMNS: Column<Progress>[] = [
   { label: 'Node', cell: (row) => <NodeLink name={nodeName(row)} />, sortBy: nodeName },
@@ -42,11 +41,14 @@ const COLUMNS: Column<Progress>[] = [
 export function ChangeProgress({ id }: { id: string }) {
   const query = useQuery<Row>(
     sql`
-SELECT n.node_type, n.node_id, n.\`key\`, n.old, n.desired, n.actual, n.state, n.error, c.state AS change_state,
-  r.change_id AS rollout_id
-FROM config_changes c
+SELECT n.node_type, n.node_id, n.\`key\`, n.old, n.desired, n.actual, n.error,
+  IF(n.state = 'applied' AND b.state = 'applied', 'rolled back', n.state) AS state,
+  c.outcome, c.rollout_id, c.rollback_id, c.rollback_of
+FROM ${CHANGES} c
 LEFT JOIN (SELECT * FROM config_change_nodes WHERE change_id = ${integer(id)}) n ON n.change_id = c.id
-LEFT JOIN inspection.rollouts r ON r.change_id = c.id
+LEFT JOIN (
+  SELECT * FROM config_change_nodes WHERE change_id = (SELECT MAX(id) FROM config_changes WHERE rollback_of = ${integer(id)})
+) b ON b.node_type = n.node_type AND b.node_id = n.node_id AND b.\`key\` = n.\`key\`
 WHERE c.id = ${integer(id)}
 ORDER BY n.error IS NULL, n.state = 'waiting', n.node_type, n.node_id, n.\`key\``,
     { pollMs: POLL_MS },
@@ -60,7 +62,12 @@ ORDER BY n.error IS NULL, n.state = 'waiting', n.node_type, n.node_id, n.\`key\`
       tools={
         <>
           {change?.rollout_id === null && (
-            <ChangeButtons id={id} state={change.change_state} isOpen={rows.some((row) => row.state === 'waiting')} />
+            <ChangeButtons
+              id={id}
+              state={change.outcome}
+              rollbackOf={change.rollback_of}
+              isOpen={rows.some((row) => row.state === 'waiting')}
+            />
           )}
           <button type="button" class="quiet" onClick={() => setParams({ change: null })}>
             Close
@@ -71,13 +78,21 @@ ORDER BY n.error IS NULL, n.state = 'waiting', n.node_type, n.node_id, n.\`key\`
       note={useTime().isPast && 'Progress has no history. This panel shows the present.'}
       empty="This change does not exist, is no longer retained, or affects nodes whose settings you cannot read."
     >
-      {() =>
-        rows.length === 0 ? (
-          <Empty>This change has no nodes.</Empty>
-        ) : (
-          <DataTable label="Progress by node" columns={COLUMNS} rows={rows} />
-        )
-      }
+      {() => (
+        <>
+          {change?.rollback_id && change.rollout_id === null && (
+            <Notice tone={toneOf(change.outcome)}>
+              <strong>{`Change ${id}: ${change.outcome}.`}</strong>{' '}
+              <a href={href('configuration', { change: change.rollback_id })}>See the rollback</a>
+            </Notice>
+          )}
+          {rows.length === 0 ? (
+            <Empty>This change has no nodes.</Empty>
+          ) : (
+            <DataTable label="Progress by node" columns={COLUMNS} rows={rows} />
+          )}
+        </>
+      )}
     </Panel>
   );
 }

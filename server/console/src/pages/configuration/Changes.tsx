@@ -3,6 +3,7 @@
 import { Code, Meter, When } from '../../components/cells';
 import { DataTable, type Column } from '../../components/DataTable';
 import { Panel } from '../../components/Panel';
+import { CHANGES, isUndone, type Outcome } from '../../sql/changes';
 import { sql } from '../../sql/template';
 import { href } from '../../state/route';
 import { useTime } from '../../state/time';
@@ -10,10 +11,9 @@ import { useQuery } from '../../state/useQuery';
 import { ChangeButtons } from './ChangeButtons';
 import { RolloutState } from './RolloutState';
 
-interface Change {
+interface Change extends Outcome {
   id: string;
-  state: string;
-  verdict: string | null;
+  rollback_of: string | null;
   statement: string;
   targets: string;
   applied: string;
@@ -40,7 +40,7 @@ const COLUMNS: Column<Change>[] = [
     label: 'State',
     cell: (row) => (
       <>
-        <RolloutState state={row.state} />
+        <RolloutState state={row.outcome} />
         {row.verdict && <small>Verdict: {row.verdict}</small>}
       </>
     ),
@@ -48,9 +48,9 @@ const COLUMNS: Column<Change>[] = [
   {
     label: 'Applied',
     kind: 'number',
-    cell: ({ applied, targets, failed }) =>
-      targets === '0' ? (
-        <span class="muted">no nodes</span>
+    cell: ({ applied, targets, failed, outcome }) =>
+      targets === '0' || isUndone(outcome) ? (
+        <span class="muted">{targets === '0' ? 'no nodes' : `was ${applied} of ${targets}`}</span>
       ) : (
         <Meter
           percent={(100 * Number(applied)) / Number(targets)}
@@ -62,21 +62,24 @@ const COLUMNS: Column<Change>[] = [
   {
     label: 'Actions',
     kind: 'actions',
-    cell: (row) => <ChangeButtons id={row.id} state={row.state} isOpen={row.open !== '0'} />,
+    cell: (row) => (
+      <ChangeButtons id={row.id} state={row.outcome} isOpen={row.open !== '0'} rollbackOf={row.rollback_of} />
+    ),
   },
 ];
 
 export function Changes() {
   const time = useTime();
   const query = useQuery<Change>(sql`
-SELECT id, COALESCE(r.state, c.state) AS state, r.verdict, statement, targets, applied, failed, c.open, who, created_at
-FROM config_changes c LEFT JOIN inspection.rollouts r ON r.change_id = c.id
+SELECT id, outcome, verdict, rollback_of, statement, targets, applied, failed, c.open, who, created_at
+FROM ${CHANGES} c
 WHERE created_at <= ${time.to} ORDER BY id DESC`);
   return (
     <Panel
       title="Rollouts"
       subtitle="Changes made through Unum"
       query={query}
+      actionsNeed="CONFIG"
       note={
         time.isPast &&
         'These changes were started before the selected time. Their progress has no history and is current.'

@@ -1,5 +1,6 @@
 // Chooses the rules of a rollout's GUARD clause.
 
+import { ActionSelect } from '../../components/inputs';
 import { Notice } from '../../components/messages';
 import { sql } from '../../sql/template';
 import { useQuery } from '../../state/useQuery';
@@ -8,20 +9,19 @@ export function GuardRules({ chosen, onChange }: { chosen: string[]; onChange: (
   const { answer, error } = useQuery<{ name: string }>(
     sql`SELECT name FROM inspection.rules WHERE enabled ORDER BY builtin, name`,
   );
-  const offered = answer?.rows.filter(({ name }) => !chosen.includes(name)) ?? [];
+  const offered = answer?.rows.map(({ name }) => name).filter((name) => !chosen.includes(name)) ?? [];
   return (
     <>
-      <label class="field">
+      <div class="field">
         <span>Guard rules</span>
-        <select value="" onChange={(event) => onChange([...chosen, event.currentTarget.value])}>
-          <option value="">Add a rule</option>
-          {offered.map(({ name }) => (
-            <option key={name} value={name}>
-              {name}
-            </option>
-          ))}
-        </select>
-      </label>
+        <ActionSelect
+          label="Guard rules"
+          prompt="Add a rule"
+          verb="Add"
+          options={offered}
+          onChoose={(rule) => onChange([...chosen, rule])}
+        />
+      </div>
       {chosen.map((name) => (
         <button
           type="button"

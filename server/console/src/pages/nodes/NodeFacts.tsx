@@ -3,10 +3,12 @@
 import type { ComponentChildren } from 'preact';
 import { Badge } from '../../components/Badge';
 import { LongText } from '../../components/cells';
+import { ChangeButton } from '../../components/Confirm';
 import { Notice } from '../../components/messages';
 import { Panel } from '../../components/Panel';
 import { formatBytes, formatTime } from '../../lib/format';
-import { health } from '../../lib/health';
+import { hasEnded, health } from '../../lib/health';
+import { REPLICA_TYPE } from '../../sql/nodes';
 import { sql } from '../../sql/template';
 import { labelList, type FleetNode } from '../../state/nodes';
 import { href } from '../../state/route';
@@ -29,6 +31,7 @@ interface Facts {
 }
 
 function FactList({ row, node, hasHostTab }: { row: Facts; node?: FleetNode; hasHostTab: boolean }) {
+  const isDegraded = [node?.findings, node?.failure, node?.tableProblem].some(Boolean);
   const facts = {
     'Last push': formatTime(row.received_at),
     Started: row.started_at && formatTime(row.started_at),
@@ -57,11 +60,12 @@ function FactList({ row, node, hasHostTab }: { row: Facts; node?: FleetNode; has
         </Notice>
       )}
       <dl class="facts">
-        {node?.findings && (
+        {node && isDegraded && (
           <div>
             <dt>Health</dt>
             <dd>
-              <Badge tone={health(node).tone}>{health(node).label}</Badge> <LongText text={node.findings.titles} />
+              <Badge tone={health(node).tone}>{health(node).label}</Badge>{' '}
+              <LongText text={node.findings?.titles ?? null} />
             </dd>
           </div>
         )}
@@ -69,7 +73,7 @@ function FactList({ row, node, hasHostTab }: { row: Facts; node?: FleetNode; has
           <dt>Status</dt>
           <dd>
             {/* A failing source makes a node stale without advancing status_since. */}
-            <Badge tone={node?.findings && row.status === 'up' ? 'neutral' : undefined}>{row.status}</Badge>{' '}
+            <Badge tone={isDegraded && row.status === 'up' ? 'neutral' : undefined}>{row.status}</Badge>{' '}
             {row.status !== 'stale' && `since ${formatTime(row.status_since)}`}
           </dd>
         </div>
@@ -86,6 +90,22 @@ function FactList({ row, node, hasHostTab }: { row: Facts; node?: FleetNode; has
         )}
       </dl>
     </>
+  );
+}
+
+function RemoveButton({ node }: { node: string }) {
+  const confirmation = () => ({
+    title: `Remove ${node}?`,
+    body: 'Its last rows are deleted, and history keeps the earlier ones. It returns if its program or agent starts again.',
+    statement: sql`DROP NODE ${node}`.text,
+    verb: 'Remove node',
+    isDestructive: true,
+    done: `The node ${node} was removed.`,
+  });
+  return (
+    <ChangeButton privilege="NODE_ADMIN" confirmation={confirmation}>
+      Remove node
+    </ChangeButton>
   );
 }
 
@@ -108,10 +128,17 @@ SELECT n.status, n.status_since, n.received_at, n.ip, n.version, n.labels,
 FROM ${time.nodes} n
 LEFT JOIN ${time.table('node_info', 'lastKnown')} i ON i.node_type = n.node_type AND i.node_id = n.id
 WHERE n.node_type = ${type} AND n.id = ${id}`);
+  const isRemovable = hasEnded(query.answer?.rows[0]?.status) && type !== REPLICA_TYPE;
   return (
     <Panel
       title="Summary"
-      tools={isDatabase && <a href={href('statements', { nodes })}>Statements of this node</a>}
+      tools={
+        <>
+          {isDatabase && <a href={href('statements', { nodes })}>Statements of this node</a>}
+          {isRemovable && <RemoveButton node={`${type}/${id}`} />}
+        </>
+      }
+      actionsNeed={isRemovable ? 'NODE_ADMIN' : undefined}
       query={query}
       empty="This node does not exist at the selected time."
     >

@@ -1,6 +1,6 @@
 // The filterable list of nodes.
 
-import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { useMemo } from 'preact/hooks';
 import { Badge } from '../../components/Badge';
 import { LongText, Meter, NodeLink, When } from '../../components/cells';
 import { DataTable, numberColumn, type Column } from '../../components/DataTable';
@@ -11,7 +11,7 @@ import { formatLoad, formatNumber, formatPercent, formatSeconds } from '../../li
 import { health, healthRank, isHealthy, isPresent } from '../../lib/health';
 import { nodeName } from '../../sql/nodes';
 import { NODES_MAX, type Fleet, type FleetNode } from '../../state/nodes';
-import { setParams } from '../../state/route';
+import { setParams, useParam } from '../../state/route';
 import { useWorkloads, type Workload } from '../../state/workloads';
 import { NO_NODES, NO_VERSION } from './typeFacts';
 import { METRICS, utilizationTone, type Metric } from './utilization';
@@ -89,9 +89,9 @@ const COLUMNS: Column<Row>[] = [
             <LongText text={node.findings.titles} />
           </div>
         )}
-        {node.failure && (
+        {(node.failure ?? node.tableProblem) && (
           <div class="error-text">
-            <LongText text={node.failure} />
+            <LongText text={node.failure ?? node.tableProblem ?? null} />
           </div>
         )}
       </>
@@ -109,7 +109,7 @@ const FACETS = Object.entries({
 });
 
 export function NodeList({ params, fleet }: { params: URLSearchParams; fleet: Fleet }) {
-  const { query, sources, findings } = fleet;
+  const { query, sources, findings, tables } = fleet;
   const { queries, workloadOf } = useWorkloads();
   const show = (['unhealthy', 'removed'] as const).find((view) => view === params.get('show')) ?? 'all';
   const showsRemoved = show === 'removed';
@@ -125,9 +125,7 @@ export function NodeList({ params, fleet }: { params: URLSearchParams; fleet: Fl
     () => COLUMNS.filter((own) => !WORKLOAD_COLUMNS.includes(own) || nodes.some((node) => own.sortBy?.(node) != null)),
     [nodes],
   );
-  const linkedFilter = params.get('filter') ?? '';
-  const [filter, setFilter] = useState(linkedFilter);
-  useLayoutEffect(() => setFilter(linkedFilter), [linkedFilter]);
+  const [filter, setFilter] = useParam('filter');
   const matches = useMemo(() => {
     const words = filter.toLowerCase().split(/\s+/);
     const facets = FACETS.filter(([name]) => params.has(name));
@@ -154,10 +152,7 @@ export function NodeList({ params, fleet }: { params: URLSearchParams; fleet: Fl
           {FACETS.filter(([name]) => params.has(name)).map(([name]) => (
             <Chip key={name} name={`${name} ${params.get(name) ?? ''}`} onRemove={() => setParams({ [name]: null })} />
           ))}
-          {/* The URL follows when the user leaves the input, not on every key. */}
-          <span onChange={() => setParams({ filter })}>
-            <FilterInput label="Filter by name, version or label" value={filter} onChange={setFilter} />
-          </span>
+          <FilterInput label="Filter by name, version or label" value={filter} onChange={setFilter} />
           <Segmented
             label="Nodes to show"
             options={VIEWS}
@@ -167,7 +162,7 @@ export function NodeList({ params, fleet }: { params: URLSearchParams; fleet: Fl
         </>
       }
       query={query}
-      extras={[sources, findings, ...queries]}
+      extras={[sources, findings, tables, ...queries]}
       footnote={columns.some((own) => own.label === 'Load') && 'Load is the average number of active sessions.'}
       limit={NODES_MAX}
       empty={NO_NODES}

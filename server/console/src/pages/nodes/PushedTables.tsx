@@ -40,7 +40,7 @@ export function PushProblems({ node, tables }: Props) {
   );
 }
 
-export function PushedTables({ node, tables }: Props) {
+export function PushedTables({ node, tables }: Props & { tables: { isSampled: boolean } }) {
   const { isPast } = useTime();
   const [wanted] = useParam('table');
   const rows = customFirst(tables.rows);
@@ -63,8 +63,8 @@ export function PushedTables({ node, tables }: Props) {
         tools={table && <a href={href(tablePath(table))}>This table on all nodes</a>}
         query={tables.query}
         extras={[tables.problems]}
-        note={isPast && NO_HISTORY}
-        empty="This node has pushed no table that you can read."
+        note={isPast && !tables.isSampled && NO_HISTORY}
+        empty="This node has no table that you can read."
       >
         {() => <DataTable label="Pushed tables" columns={[nameColumn, ...FRESHNESS_COLUMNS]} rows={rows} />}
       </Panel>

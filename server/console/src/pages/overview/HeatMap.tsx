@@ -39,7 +39,7 @@ function Tile({ node, isLabelled }: { node: NotableNode; isLabelled: boolean }) 
   const color = isHealthy(node) ? `level-${level}` : `unhealthy ${tone}`;
   const problem = node.status === 'up' && percent !== null ? `${label} · ${formatPercent(percent)}` : label;
   const value = isHealthy(node) ? formatPercent(percent) : problem;
-  const title = `${nodeName(node)}: ${node.failure ?? node.titles ?? value}`;
+  const title = `${nodeName(node)}: ${node.failure ?? node.tableProblem ?? node.titles ?? value}`;
   const link = href(`nodes/${nodeName(node)}`);
   // Hundreds of tab stops would trap keyboard users, who have the Nodes page.
   if (!isLabelled) return <a class={`tile ${color}`} href={link} title={title} tabIndex={-1} />;

@@ -10,7 +10,15 @@ import { DataTable, type Column } from '../../components/DataTable';
 import { Segmented } from '../../components/inputs';
 import { Empty, Notice, Warnings } from '../../components/messages';
 import { TimeChart } from '../../components/TimeChart';
-import { formatNumber, formatPercent, formatSeconds, formatTime, parseTime, toNumber } from '../../lib/format';
+import {
+  formatNumber,
+  formatPercent,
+  formatSeconds,
+  formatTime,
+  localizeTimes,
+  parseTime,
+  toNumber,
+} from '../../lib/format';
 
 export const STATUS_LABELS = { ok: 'OK', no_data: 'No data', withheld: 'Withheld', failed: 'Failed' };
 
@@ -53,7 +61,7 @@ function SourceCard({
     <Card title={source.title} statements={[source.sql]}>
       {source.status !== 'ok' && (
         <Notice tone={source.status === 'failed' ? 'critical' : 'neutral'}>
-          <b>{STATUS_LABELS[source.status]}:</b> {source.message}
+          <b>{STATUS_LABELS[source.status]}:</b> {localizeTimes(source.message ?? '')}
         </Notice>
       )}
       {isEmpty ? source.status === 'ok' && <Empty>Nothing was recorded.</Empty> : children}

@@ -6,7 +6,7 @@ import { Card } from '../../components/Card';
 import { Code, NodeLink } from '../../components/cells';
 import { Empty, Notice } from '../../components/messages';
 import { download } from '../../lib/download';
-import { formatTime, plural } from '../../lib/format';
+import { formatTime, localizeTimes, plural } from '../../lib/format';
 import { IncidentView } from '../../panels/incident/IncidentView';
 import { useAction } from '../../state/useAction';
 import { STATUS_LABELS } from './ReportSections';
@@ -18,6 +18,15 @@ const FILES: [format: ReportFormat, label: string, name: string][] = [
 ];
 
 const span = ({ from, to }: Pick<ReportRange, 'from' | 'to'>) => `${formatTime(from)} to ${formatTime(to)}`;
+
+/** The same sentence as in the report's files. */
+function describeNoFindings({ caveats, blind_spots, sections }: Report): string {
+  const scope = caveats.length + blind_spots.length > 0 ? ' in what could be checked' : '';
+  // The first table lists the findings of the rules.
+  const reported = Number(sections[0]?.tables[0]?.rows[0]?.total ?? 0);
+  if (reported === 0) return `No findings${scope}.`;
+  return `The report's own checks found nothing${scope}, but rules reported ${plural(reported, 'finding')}.`;
+}
 
 function ChangeList({ changes }: { changes: ReportChange[] }) {
   return (
@@ -61,7 +70,7 @@ export function ReportSummary({ request, report }: { request: ReportRequest; rep
         tools={buttons}
         statements={claims.map((claim) => claim.sql)}
       >
-        {saving.error && <Notice tone="critical">{saving.error.message}</Notice>}
+        {saving.error && <Notice tone="critical">{localizeTimes(saving.error.message)}</Notice>}
         <p class="footnote">
           Compared with {span(report.reference)}: {report.reference_origin}. Nodes:{' '}
           {report.node_filter.join(', ') || 'all'}.
@@ -71,12 +80,10 @@ export function ReportSummary({ request, report }: { request: ReportRequest; rep
         )}
         {report.caveats.map((caveat, index) => (
           <Notice key={index} tone="warning">
-            <b>{STATUS_LABELS[caveat.status]}</b> ({caveat.subject}): {caveat.message}
+            <b>{STATUS_LABELS[caveat.status]}</b> ({caveat.subject}): {localizeTimes(caveat.message)}
           </Notice>
         ))}
-        {report.findings.length === 0 && (
-          <Empty>No findings{report.caveats.length > 0 && ' in what could be checked'}.</Empty>
-        )}
+        {report.findings.length === 0 && <Empty>{describeNoFindings(report)}</Empty>}
         {report.findings.map((finding, index) => (
           <IncidentView key={index} incident={finding} isCurrent={false} />
         ))}
@@ -90,7 +97,7 @@ export function ReportSummary({ request, report }: { request: ReportRequest; rep
             <summary>What the databases do not report</summary>
             {report.blind_spots.map(({ subject, node, other_nodes, message }, index) => (
               <p key={index}>
-                <b>{subject}</b> on <NodeLink name={node} others={other_nodes} />: {message}
+                <b>{subject}</b> on <NodeLink name={node} others={other_nodes} />: {localizeTimes(message)}
               </p>
             ))}
           </details>

@@ -4,6 +4,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { fetchReport, type Report, type ReportRequest } from '../../api/report';
 import { Card } from '../../components/Card';
 import { Empty, Loading, Notice } from '../../components/messages';
+import { localizeTimes } from '../../lib/format';
 import { parseExact } from '../../lib/json';
 import { Scope } from '../../state/scope';
 import { useTime } from '../../state/time';
@@ -12,30 +13,46 @@ import { ReportForm } from './ReportForm';
 import { ReportSections } from './ReportSections';
 import { ReportSummary } from './ReportSummary';
 
+interface Created {
+  request: ReportRequest;
+  report: Report;
+  /** The time picker's selection when the report was requested. */
+  selection: string;
+}
+
+/** Outlasts the page, so that Back from one of the report's links returns to it. */
+let latest: Created | undefined;
+
 export function ReportsPage() {
   const { atMs, rangeS } = useTime();
-  const action = useAction<{ request: ReportRequest; report: Report }>();
-  const { isRunning, result, error } = action;
-  const create = (request: ReportRequest) =>
-    action.start(async (signal) => ({
-      request,
-      report: parseExact(await fetchReport(request, 'json', signal)) as Report,
-    }));
+  const selection = `${atMs} ${rangeS}`;
+  const action = useAction<Created>();
+  const { isRunning, error } = action;
+  const create = (request: ReportRequest) => {
+    latest = undefined;
+    action.start(async (signal) => {
+      const report = parseExact(await fetchReport(request, 'json', signal)) as Report;
+      latest = { request, report, selection };
+      return latest;
+    });
+  };
+
   // A report on another range must not stay under the new time.
   const reset = useRef(action.reset);
-  useEffect(() => reset.current(), [atMs, rangeS]);
+  useEffect(() => reset.current(), [selection]);
+  const result = latest?.selection === selection ? latest : undefined;
   return (
     <>
       <ReportForm isRunning={isRunning} onSubmit={create} onCancel={action.reset} />
       {result ? (
         <Scope nodes={result.request.nodes?.join(',') ?? ''}>
-          <ReportSummary {...result} />
+          <ReportSummary request={result.request} report={result.report} />
           <ReportSections report={result.report} />
         </Scope>
       ) : (
         <Card title="Report">
           {isRunning && <Loading>Creating the report. On a large fleet, this can take minutes.</Loading>}
-          {error && <Notice tone="critical">{error.message}</Notice>}
+          {error && <Notice tone="critical">{localizeTimes(error.message)}</Notice>}
           {!isRunning && !error && (
             <Empty icon="reports">
               A report ranks what went wrong in the range by its cost, and lists what changed just before.

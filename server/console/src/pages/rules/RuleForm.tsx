@@ -1,16 +1,12 @@
-// Edits a rule, and tries its query on the current data.
+// Edits a stored rule.
 
 import { useState } from 'preact/hooks';
 import { query } from '../../api/query';
-import { Card } from '../../components/Card';
 import { ChangeButton } from '../../components/Confirm';
 import { Notice } from '../../components/messages';
 import { fieldsOf, isSame, ruleClauses, rulePrivileges, type RuleFields, type StoredRule } from '../../lib/rules';
-import { isReadOnly } from '../../sql/classify';
 import { sql } from '../../sql/template';
-import { useAction } from '../../state/useAction';
-import { Editor } from '../sql/Editor';
-import { ResultCard, type Outcome } from '../sql/ResultCard';
+import { invalidDuration, RuleEditor } from './RuleEditor';
 
 export interface Rule extends StoredRule {
   name: string;
@@ -46,24 +42,12 @@ export function RuleForm({ rule }: { rule: Rule }) {
     const next = { ...draft, [field]: value };
     setEdited(isSame(next, base) ? undefined : { base, draft: next });
   };
-  const bind = (field: keyof RuleFields) => ({
-    value: draft[field],
-    onInput: (event: { currentTarget: { value: string } }) => edit(field, event.currentTarget.value),
-  });
-
-  const trial = useAction<Outcome>();
-  const tryOut = (statement: string) =>
-    trial.start(async (signal) => {
-      if (!isReadOnly(statement)) throw new Error('A rule must be a SELECT statement.');
-      return { statement, answer: await query(statement, { signal }), receivedAtMs: Date.now() };
-    });
 
   const statement = createStatement(rule.name, draft);
   const storedStatement = createStatement(rule.name, stored);
-  const invalid = `"${draft.duration}" is not a valid duration. Use whole seconds with a unit, such as 30s, 10m or 1h 30m.`;
   const restriction = () => {
     if (isStale) return CONFLICT;
-    if (statement === undefined) return invalid;
+    if (statement === undefined) return invalidDuration(draft);
     return statement === storedStatement ? 'Nothing has changed.' : undefined;
   };
   const confirmation = () => ({
@@ -76,43 +60,22 @@ export function RuleForm({ rule }: { rule: Rule }) {
     onDone: () => setEdited(undefined),
   });
   return (
-    <>
-      <Card title="Definition" subtitle={rule.on_type && `Its rows may name only nodes of the type ${rule.on_type}.`}>
-        <div class="form-row">
-          <label class="field">
-            <span>Severity</span>
-            <select {...bind('severity')}>
-              {['info', 'warning', 'critical'].map((severity) => (
-                <option key={severity}>{severity}</option>
-              ))}
-            </select>
-          </label>
-          <label class="field">
-            <span>Fires after</span>
-            <input size={10} autocomplete="off" aria-invalid={statement === undefined} {...bind('duration')} />
-          </label>
-          <label class="field grow">
-            <span>Hint</span>
-            <input {...bind('hint')} />
-          </label>
-        </div>
-        <Editor text={draft.definition} onChange={(text) => edit('definition', text)} onRun={tryOut} />
-        <div class="card-actions">
-          <span>Each row of the query is a finding. Change a threshold in its WHERE clause.</span>
-          <button type="button" disabled={trial.isRunning} onClick={() => tryOut(draft.definition)}>
-            Try query
-          </button>
-          <ChangeButton
-            privilege={rulePrivileges(rule.on_type)}
-            class="primary"
-            restriction={restriction()}
-            confirmation={confirmation}
-          >
-            Save
-          </ChangeButton>
-        </div>
-        {statement === undefined && <Notice tone="critical">{invalid}</Notice>}
-        {isStale && (
+    <RuleEditor
+      title="Definition"
+      draft={draft}
+      onEdit={edit}
+      action={
+        <ChangeButton
+          privilege={rulePrivileges(rule.on_type)}
+          class="primary"
+          restriction={restriction()}
+          confirmation={confirmation}
+        >
+          Save
+        </ChangeButton>
+      }
+      notice={
+        isStale && (
           <Notice tone="critical">
             {CONFLICT} Copy what you need from the form, then discard your edits. The rule is now:
             <pre class="block">{storedStatement}</pre>
@@ -120,10 +83,8 @@ export function RuleForm({ rule }: { rule: Rule }) {
               Discard my edits
             </button>
           </Notice>
-        )}
-        {trial.error && <Notice tone="critical">{trial.error.message}</Notice>}
-      </Card>
-      {trial.result && <ResultCard outcome={trial.result} />}
-    </>
+        )
+      }
+    />
   );
 }

@@ -1,38 +1,24 @@
-// The Rules page: the list at `#/rules`, and one rule at `#/rules/NAME`.
+// The Rules page: the list at `#/rules`, one rule at `#/rules/NAME`, and a new one at `#/rules?new=1`.
 
 import { Badge } from '../../components/Badge';
 import { LongText } from '../../components/cells';
-import { ChangeButton } from '../../components/Confirm';
 import { numberColumn, type Column } from '../../components/DataTable';
 import { FilterInput } from '../../components/inputs';
 import { TablePanel } from '../../components/TablePanel';
 import { formatSeconds, localizeTimes } from '../../lib/format';
-import { rulePrivileges } from '../../lib/rules';
 import { Findings } from '../../panels/Findings';
-import { identifier, sql } from '../../sql/template';
+import { sql } from '../../sql/template';
+import { usePrivilege } from '../../state/privileges';
 import { href, useParam, type Route } from '../../state/route';
 import { useTime } from '../../state/time';
 import { useQuery } from '../../state/useQuery';
+import { NewRule } from './NewRule';
+import { RuleButtons } from './RuleButtons';
 import { RuleForm, type Rule } from './RuleForm';
 
-function Switch({ rule: { name, enabled, on_type } }: { rule: Rule }) {
-  const verb = enabled ? 'Disable' : 'Enable';
-  const confirmation = () => ({
-    title: `${verb} ${name}?`,
-    body: enabled ? 'Its open findings are resolved, and it raises no alerts.' : 'It runs from the next sample on.',
-    statement: sql`ALTER RULE ${identifier(name)} ${enabled ? sql`DISABLE` : sql`ENABLE`}`.text,
-    verb,
-    isDestructive: enabled,
-    done: `The rule ${name} was ${verb.toLowerCase()}d.`,
-  });
-  return (
-    <ChangeButton privilege={rulePrivileges(on_type)} confirmation={confirmation}>
-      {verb}
-    </ChangeButton>
-  );
-}
+const LACKS_PRIVILEGE = 'Changing a rule requires the NODE_ADMIN privilege, or CONFIG on the type that it is on.';
 
-const COLUMNS: Column<Rule>[] = [
+const columns = (canDrop: boolean): Column<Rule>[] => [
   {
     label: 'Rule',
     kind: 'wide',
@@ -56,7 +42,7 @@ const COLUMNS: Column<Rule>[] = [
     ...numberColumn('Findings', (row) => row.findings),
     cell: (row) => (row.findings === '0' ? '0' : <Badge tone="warning">{row.findings}</Badge>),
   },
-  { label: 'Actions', kind: 'actions', cell: (row) => <Switch rule={row} /> },
+  { label: 'Actions', kind: 'actions', cell: (row) => <RuleButtons rule={row} canDrop={canDrop} /> },
 ];
 
 export function RulesPage({ route }: { route: Route }) {
@@ -72,21 +58,30 @@ WHERE ${name ? sql`name = ${name}` : sql`TRUE`}
 ORDER BY status NOT IN ('error', 'truncated'), f.findings IS NULL, name`);
   const matches = (row: Rule) =>
     [row.name, row.on_type, row.status, row.hint].join(' ').toLowerCase().includes(filter.toLowerCase());
+  const isAdmin = usePrivilege('NODE_ADMIN');
   const rule = name ? query.answer?.rows[0] : undefined;
   return (
     <>
+      {route.params.has('new') && <NewRule />}
       <TablePanel
         title={name ? 'Status' : 'All rules'}
         tools={
           name ? (
             <a href={href('rules')}>All rules</a>
           ) : (
-            <FilterInput label="Filter rules" value={filter} onChange={setFilter} />
+            <>
+              <a href={href('rules', { new: '1' })}>New rule</a>
+              <FilterInput label="Filter rules" value={filter} onChange={setFilter} />
+            </>
           )
         }
         query={{ ...query, answer: query.answer && { ...query.answer, rows: query.answer.rows.filter(matches) } }}
-        note={useTime().isPast && 'Rules have no history. This panel shows the present.'}
-        columns={COLUMNS}
+        note={
+          useTime().isPast
+            ? 'Rules have no history. This panel shows the present.'
+            : isAdmin === false && LACKS_PRIVILEGE
+        }
+        columns={columns(name !== undefined)}
         pageSize={50}
         empty="No rule that you can read matches."
       />

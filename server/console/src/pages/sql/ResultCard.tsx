@@ -10,6 +10,8 @@ import { Empty, Warnings } from '../../components/messages';
 import { toCsv } from '../../lib/csv';
 import { download } from '../../lib/download';
 import { formatSeconds, formatTime, plural } from '../../lib/format';
+import { isReadOnly } from '../../sql/classify';
+import { href } from '../../state/route';
 import { ResultChart } from './ResultChart';
 
 const PAGE_SIZE = 50;
@@ -23,6 +25,7 @@ export interface Outcome {
 export function ResultCard({ outcome: { statement, answer, receivedAtMs } }: { outcome: Outcome }) {
   const [view, setView] = useState<'grid' | 'chart'>('grid');
   const columns = useMemo(() => answer.columns.map(gridColumn), [answer]);
+  const change = isReadOnly(statement) ? undefined : answer.rows[0]?.change_id;
   const facts = [
     plural(answer.rows.length, 'row'),
     formatSeconds(answer.elapsed_us / 1e6),
@@ -36,6 +39,7 @@ export function ResultCard({ outcome: { statement, answer, receivedAtMs } }: { o
       statements={[statement]}
       tools={
         <>
+          {change && <a href={href('configuration', { change: String(change) })}>Follow change {change}</a>}
           <Segmented label="View" options={{ grid: 'Grid', chart: 'Chart' }} value={view} onChange={setView} />
           <button
             type="button"

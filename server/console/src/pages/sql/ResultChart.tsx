@@ -54,18 +54,20 @@ function Lines({ answer, value, time }: Props & { time: string }) {
 }
 
 function Bars({ answer, value }: Props) {
-  const bars = answer.rows
-    .slice(0, BARS_MAX)
-    .map((row, index) => ({ label: labelOf(answer, row) || `Row ${index + 1}`, size: toNumber(row[value]) }));
+  const bars = answer.rows.slice(0, BARS_MAX).map((row, index) => ({
+    label: labelOf(answer, row) || `Row ${index + 1}`,
+    size: toNumber(row[value]),
+    text: formatNumber(row[value]),
+  }));
   const largest = Math.max(...bars.map(({ size }) => size ?? 0)) || 1;
   return (
     <>
       <dl class="bars">
-        {bars.map(({ label, size }, index) => (
+        {bars.map(({ label, size, text }, index) => (
           <div key={index}>
             <dt title={label}>{label}</dt>
             <dd>
-              <Meter percent={(100 * (size ?? 0)) / largest} label={formatNumber(size)} />
+              <Meter percent={(100 * (size ?? 0)) / largest} label={text} />
             </dd>
           </div>
         ))}

@@ -4,6 +4,7 @@ import { useContext, useLayoutEffect, useState } from 'preact/hooks';
 import { query, type Answer } from '../../api/query';
 import { Card } from '../../components/Card';
 import { ConfirmContext } from '../../components/Confirm';
+import { ActionSelect } from '../../components/inputs';
 import { Empty, Loading, Notice } from '../../components/messages';
 import { isReadOnly } from '../../sql/classify';
 import { editorEvents, editorState } from '../../state/editor';
@@ -15,6 +16,7 @@ import { examples } from './examples';
 import { ResultCard, type Outcome } from './ResultCard';
 import { ShareDialog } from './ShareDialog';
 import { admit } from './transaction';
+import { CHANGE_TIMEOUT_MS, refuseLongWait } from './wait';
 
 export function SqlPage() {
   const time = useTime();
@@ -48,7 +50,7 @@ export function SqlPage() {
   const run = (statement: string) => {
     if (!statement.trim()) return;
     const outcome = (answer: Answer) => ({ statement, answer, receivedAtMs: Date.now() });
-    const refusal = admit(statement);
+    const refusal = admit(statement) ?? refuseLongWait(statement);
     if (refusal) {
       fail(new Error(refusal));
     } else if (isReadOnly(statement)) {
@@ -60,6 +62,7 @@ export function SqlPage() {
         title: 'Run this statement?',
         body: 'It is not a query, so it may change the cluster or its nodes. It commits at once.',
         statement,
+        timeoutMs: CHANGE_TIMEOUT_MS,
         verb: 'Run statement',
         isDestructive: true,
         done: 'The statement succeeded.',
@@ -74,16 +77,13 @@ export function SqlPage() {
       <Card
         title="Editor"
         tools={
-          <select
-            aria-label="Examples"
-            value=""
-            onChange={(event) => setText(choices[event.currentTarget.value] ?? text)}
-          >
-            <option value="">Examples</option>
-            {Object.keys(choices).map((name) => (
-              <option key={name}>{name}</option>
-            ))}
-          </select>
+          <ActionSelect
+            label="Examples"
+            prompt="Examples"
+            verb="Open"
+            options={Object.keys(choices)}
+            onChoose={(name) => setText(choices[name] ?? text)}
+          />
         }
       >
         {time.isPast && (
@@ -117,7 +117,7 @@ export function SqlPage() {
         </div>
       </Card>
       {result ? (
-        <ResultCard outcome={result} />
+        <ResultCard key={result.receivedAtMs} outcome={result} />
       ) : (
         <Card title="Result">
           {isRunning && <Loading>Running…</Loading>}

@@ -1,6 +1,6 @@
 // Chooses several columns of a table.
 
-import { Chip } from '../../components/inputs';
+import { ActionSelect, Chip } from '../../components/inputs';
 
 interface Props {
   label: string;
@@ -26,18 +26,13 @@ export function ColumnPicker({ label, offered, chosen, fixed = [], onChange }: P
         ),
       )}
       {others.length > 0 && (
-        <select
-          aria-label={`Add to ${label}`}
-          value=""
-          onChange={(event) => onChange([...chosen, event.currentTarget.value])}
-        >
-          <option value="">Add…</option>
-          {others.map((name) => (
-            <option key={name} value={name}>
-              {name}
-            </option>
-          ))}
-        </select>
+        <ActionSelect
+          label={`Add to ${label}`}
+          prompt="Add…"
+          verb="Add"
+          options={others}
+          onChoose={(name) => onChange([...chosen, name])}
+        />
       )}
     </div>
   );

@@ -27,6 +27,7 @@ import { useQuery } from '../../state/useQuery';
 import { ColumnPicker } from './ColumnPicker';
 
 const AGGREGATES = { sum: 'Sum', average: 'Average', maximum: 'Maximum' };
+const OPERANDS = { nodes: "Each node's sum", rows: 'Single rows' };
 const UNITS = { off: 'Value', on: 'Per second' };
 
 const LOWER_BOUND = { sign: '≥', name: 'Lower bound: some counts are missing' };
@@ -99,9 +100,12 @@ export function TableHistory({ table, node, columns, roles }: Props) {
   const [key, setKey] = useParam('key');
   const [type, setType] = useParam('type');
   const [aggregate, setAggregate] = useChoice('aggregate', AGGREGATES, 'sum');
+  const [operands, setOperands] = useChoice('of', OPERANDS, 'nodes');
   const range = useSampleRange();
   const choice = choose({ column, by, rate, key }, columns, roles);
-  const measure: Measure = { ...choice, table, columns, nodes: node ?? type, aggregate, range };
+  const hasOperands = !node && aggregate !== 'sum';
+  const isPerNode = hasOperands && operands === 'nodes';
+  const measure: Measure = { ...choice, table, columns, nodes: node ?? type, aggregate, isPerNode, range };
 
   const { query, extras, names, total } = useSeries(measure);
   const rows = useTime().table(table, rowsOf(measure.nodes));
@@ -119,6 +123,7 @@ export function TableHistory({ table, node, columns, roles }: Props) {
             </option>
           ))}
         </select>
+        {hasOperands && <Segmented label="Combine" options={OPERANDS} value={operands} onChange={setOperands} />}
         {!node && (types.length > 1 || type !== '') && (
           <select aria-label="Node type" value={type} onChange={(event) => setType(event.currentTarget.value)}>
             {[...new Set(['', ...types, type])].map((name) => (

@@ -7,6 +7,7 @@ import { NodeLink, SettingValue } from '../../components/cells';
 import { ChangeButton } from '../../components/Confirm';
 import { EditorLink } from '../../components/EditorLink';
 import { localizeTimes } from '../../lib/format';
+import { CHANGES, isUndone, type Outcome } from '../../sql/changes';
 import { nodeCondition } from '../../sql/nodes';
 import { clusterTable } from '../../sql/pushed';
 import { integer, sql } from '../../sql/template';
@@ -18,7 +19,8 @@ import { KillButtons, type Target } from '../KillButtons';
 /** The diagnosis is as old as its last sample, so the confirmation shows what the session is doing now. */
 function Kill({ node, session_id, query_only }: Extract<Action, { type: 'kill' }>) {
   const { answer, error } = useQuery<Target>(sql`
-SELECT node_type, node_id, status, id, user, host, info FROM ${clusterTable('processlist', 'lastKnown')}
+SELECT node_type, node_id, status, id, user, host, info, COALESCE(NULLIF(state, ''), command) AS state
+FROM ${clusterTable('processlist', 'lastKnown')}
 WHERE ${nodeCondition(node)} AND id = ${integer(String(session_id))}`);
   const lacking = useLacking('kill', node);
   if (error)
@@ -71,7 +73,32 @@ function SetConfig({ text, statement, node, setting }: Offer & { node: string; s
   );
 }
 
+/** The guard or another user may have rolled the change back since the diagnosis. */
 function RollBack({ text, statement, id }: Offer & { id: string }) {
+  const { answer, error } = useQuery<Outcome & { rollback_of: string | null }>(
+    sql`SELECT outcome, rollback_id, rollback_of FROM ${CHANGES} c WHERE id = ${integer(id)}`,
+  );
+  const change = answer?.rows[0];
+  const link = <a href={href('configuration', { change: id })}>View the change</a>;
+  if (change && isUndone(change.outcome)) {
+    return (
+      <p>
+        <b>
+          Change {id} is already {change.outcome}.
+        </b>{' '}
+        {link}
+      </p>
+    );
+  }
+  if (change?.rollback_of) {
+    return (
+      <p>
+        <b>Change {id} is itself a rollback.</b> Undoing it would restore change {change.rollback_of}. {link}
+      </p>
+    );
+  }
+
+  const restriction = answer ? undefined : (error?.message ?? 'Reading the state of the change.');
   const confirmation = () => ({
     title: `Roll back change ${id}?`,
     body: text,
@@ -82,10 +109,10 @@ function RollBack({ text, statement, id }: Offer & { id: string }) {
   });
   return (
     <span class="buttons">
-      <ChangeButton privilege="CONFIG" class="danger" confirmation={confirmation}>
+      <ChangeButton privilege="CONFIG" class="danger" restriction={restriction} confirmation={confirmation}>
         Roll back
       </ChangeButton>
-      <a href={href('configuration', { change: id })}>View the change</a>
+      {link}
     </span>
   );
 }
