@@ -30,19 +30,22 @@ export function listing(rows: CatalogRow[]): (use: TableUse) => boolean {
   };
 }
 
-/** The built-in tables of the console's pages that `SELECT ON *` covers. */
+/** The tables of the console's pages that `SELECT ON *` covers. */
 const OPEN_TABLES = [
+  'checks',
   'index_usage',
   'maintenance_progress',
   'node_info',
   'replication',
   'replication_topology',
+  'routes',
   'session_samples',
   'source_costs',
   'source_problems',
   'sources',
   'status',
   'table_activity',
+  'table_declarations',
   'table_sizes',
 ];
 

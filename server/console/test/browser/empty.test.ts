@@ -19,6 +19,8 @@ test('tables that no node has pushed are empty states, not errors', async () => 
     'nodes',
     'nodes/unum/unum_1',
     'nodes/no/such',
+    'nodes/unum',
+    'nodes/no_such',
     'tables',
     'tables/node_info',
     'tables/no_such',

@@ -283,3 +283,64 @@ test('disabling a rule says which rollout it pauses', async () => {
   await sees(tab.dialog, `This rule guards rollout ${id}, which pauses without it.`);
   await tab.confirm('Cancel');
 });
+
+test("a service's page compares versions up to the last push, and lists its changes", async () => {
+  await page.goto('about:blank');
+  const old = await startServing(tab, 'shop/old', { version: '1.0', delayMs: 20, failuresPerPush: 0 });
+  await tab.query('CREATE SAMPLE');
+  for (let i = 0; i < 2; i++) await advance(tab, 'shop', [old]);
+  await old.stop();
+  const successor = await startServing(tab, 'shop/new', { version: '2.0', delayMs: 50, failuresPerPush: 100 });
+  await tab.query("RECORD EVENT 'shop 2.0' KIND 'deploy' ON TYPE shop");
+  await tab.query("RECORD EVENT 'of another service' KIND 'deploy' ON TYPE web");
+  const id = await start("SET CONFIG shop delay_ms = '50'");
+  for (let i = 0; i < 2; i++) await advance(tab, 'shop', [successor]);
+  await successor.serve();
+
+  await tab.go('nodes/shop/new');
+  await page.getByRole('link', { name: 'Type shop' }).press('Enter');
+  await sees(tab.panel('Summary'), '1 of 1 healthy', '2.0', '1 removed');
+  const versions = tab.rows('Requests by version');
+  await sees(versions, '2.0');
+  assert.deepEqual(await versions.allInnerTexts(), ['2.0\t1\t3,000\t300\t10%\t50 ms', '1.0\t1\t2,000\t0\t0%\t20 ms']);
+  await sees(tab.panel('Failures').locator('figcaption'), '1.00%', '2.010%');
+  await sees(tab.panel('Latency').locator('figcaption'), '1.020 ms', '2.050 ms');
+  await sees(tab.panel('Requests').locator('figcaption'), /1\.0[\d,.]+2\.0[\d,.]+$/);
+
+  await sees(tab.rows('What changed'), 'version 2.0 replaces 1.0', 'deploy: shop 2.0', `Change ${id}`);
+  assert.equal(await tab.rows('What changed', 'another service').count(), 0);
+  await sees(tab.rows('Rollouts'), "SET CONFIG shop delay_ms = '50'");
+  assert.equal(await tab.rows('Rollouts').count(), 1);
+  await sees(tab.panel('Proxies'), 'No proxy publishes its backends');
+  await tab.checkAccessibility();
+  await tab.checkPhoneLayout();
+
+  await successor.serve();
+  await sees(versions.first(), '4,000');
+
+  await tab.query('ALTER HISTORY OFF');
+  await sees(tab.panel('Requests by version'), /From [\d :-]+ to \d/, /2\.012,000200/);
+  await tab.query('ALTER HISTORY ON');
+});
+
+test("a service's page has its verdicts, and its proxies even if their renderer has stopped", async () => {
+  const route = (service: string, address: string) => ({ service, address });
+  const [running, stopped] = [await register(tab, 'render/lb1'), await register(tab, 'render/lb2')];
+  await running.push({
+    routes: [route('web', '10.0.0.2:80'), route('web', '10.0.0.1:80'), route('api', '10.0.0.9:80')],
+  });
+  for (let i = 0; i < 2; i++) await stopped.push({ routes: [route('web', '10.0.0.3:80')] });
+  await stopped.stop();
+
+  await tab.go('nodes?sort-node-types=Type.desc');
+  await tab.panel('Node types').getByRole('link', { name: 'web', exact: true }).click();
+  await page.reload();
+  await sees(tab.rows('Rollouts'), 'completed', 'Verdict: better');
+  await sees(tab.rows('Proxies', 'render/lb1'), /up210.0.0.1:80, 10.0.0.2:80\d/);
+  await sees(tab.rows('Proxies', 'render/lb2'), 'stopped', '10.0.0.3:80');
+  await tab.checkPhoneLayout();
+
+  await tab.go('nodes/render');
+  await sees(tab.panel('Requests by version'), 'No table of this type names its counters');
+  await sees(tab.panel('Proxies'), 'No proxy routes to this service');
+});

@@ -68,12 +68,16 @@ const COLUMNS: Column<Change>[] = [
   },
 ];
 
-export function Changes() {
+/** Lists the changes of all nodes, or of one type. */
+export function Changes({ type }: { type?: string }) {
   const time = useTime();
+  const isOfType = type
+    ? sql`id IN (SELECT change_id FROM inspection.service_changes WHERE node_type = ${type})`
+    : sql`TRUE`;
   const query = useQuery<Change>(sql`
 SELECT id, outcome, verdict, rollback_of, statement, targets, applied, failed, c.open, who, created_at
 FROM ${CHANGES} c
-WHERE created_at <= ${time.to} ORDER BY id DESC`);
+WHERE created_at <= ${time.to} AND ${isOfType} ORDER BY id DESC`);
   return (
     <Panel
       title="Rollouts"

@@ -134,6 +134,7 @@ WHERE n.node_type = ${type} AND n.id = ${id}`);
       title="Summary"
       tools={
         <>
+          <a href={href(`nodes/${type}`)}>Type {type}</a>
           {isDatabase && <a href={href('statements', { nodes })}>Statements of this node</a>}
           {isRemovable && <RemoveButton node={`${type}/${id}`} />}
         </>

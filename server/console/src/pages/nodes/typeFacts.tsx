@@ -14,7 +14,7 @@ export const NO_NODES = 'No node has pushed yet. Start one with unum agent.';
 export const NO_VERSION = '(no version)';
 
 export const TypeLink = ({ type }: { type: NodeType }) => (
-  <a class="node-link" href={href('nodes', { type: type.name, show: type.states.length > 0 ? null : 'removed' })}>
+  <a class="node-link" href={href(`nodes/${type.name}`)}>
     <b>{type.name}</b>
   </a>
 );
