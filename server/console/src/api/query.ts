@@ -20,6 +20,8 @@ export interface Answer<Row = AnyRow> {
   revision: number;
   replica: number;
   elapsed_us: number;
+  /** The number of rows that a write to an operator table has found. */
+  matched_rows?: Numeric;
   warnings: string[];
   /** The warnings with their codes. Absent if there are none. */
   diagnostics?: Diagnostic[];

@@ -23,6 +23,8 @@ export interface Confirmation {
   isDestructive?: boolean;
   /** Runs just before a statement that has no IF REVISION. Returns why it is out of date, if it is. */
   findConflict?: () => Promise<string | undefined>;
+  /** Returns why a statement that the server accepted has had no effect, if so. */
+  findFailure?: (answer: Answer) => string | undefined;
   /** Announced after success. */
   done: string;
   onDone?: (answer: Answer) => void;
@@ -49,7 +51,11 @@ export function ConfirmDialog({ confirmation, onClose, onDone, onLateFailure }: 
     try {
       conflict = await confirmation.findConflict?.();
       if (conflict) throw new Error(conflict);
-      return await query(statement, { idempotencyKey, timeoutMs: confirmation.timeoutMs });
+
+      const answer = await query(statement, { idempotencyKey, timeoutMs: confirmation.timeoutMs });
+      conflict = confirmation.findFailure?.(answer);
+      if (conflict) throw new Error(conflict);
+      return answer;
     } catch (thrown) {
       const failure = ApiError.from(thrown);
       setFinal(conflict !== undefined || isUnsuccessfulChange(failure));

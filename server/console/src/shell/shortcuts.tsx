@@ -20,7 +20,8 @@ const DESCRIPTIONS = {
 export function useShortcuts(time: TimeSelection, connection: Connection): void {
   useEffect(() => {
     const onKeyDown = (event: KeyboardEvent) => {
-      const isTyping = event.target instanceof Element && event.target.closest('input, select, dialog, .editor');
+      const isTyping =
+        event.target instanceof Element && event.target.closest('input, textarea, select, dialog, .editor');
       if (isTyping || event.ctrlKey || event.metaKey || (event.altKey && !'[]'.includes(event.key))) return;
       const page = PAGES[Number(event.key) - 1];
       if (page) location.hash = href(page.id);

@@ -10,7 +10,14 @@ import { useQuery } from './useQuery';
 
 /** `CONFIG` stands for that privilege on any nodes. */
 export type Privilege =
-  'ALL' | 'SELECT ON *' | 'CONFIG' | `CONFIG ON TYPE ${string}` | 'CONNECTION_ADMIN' | 'NODE_ADMIN' | 'PROCESS';
+  | 'ALL'
+  | 'SELECT ON *'
+  | 'CONFIG'
+  | `CONFIG ON TYPE ${string}`
+  | 'CONNECTION_ADMIN'
+  | 'NODE_ADMIN'
+  | 'PROCESS'
+  | `WRITE ON ${string}`;
 
 interface Grant {
   privilege: string;

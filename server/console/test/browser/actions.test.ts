@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
 import type { Report } from '../../src/api/report';
+import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
 import { diagnoseWith } from './diagnosis';
 import { publishSetting, register } from './publisher';
@@ -199,4 +200,91 @@ test('restricted users see no statement on the incident pages, and read why butt
   await sees(viewer.panel('All rules'), 'Changing a rule requires the NODE_ADMIN privilege');
   viewer.checkErrors(/status of 403/);
   await viewer.page.context().close();
+});
+
+const OWNERS = `CREATE TABLE owners (service VARCHAR(64) PRIMARY KEY, team TEXT, pager BOOLEAN NOT NULL DEFAULT TRUE,
+  budget BIGINT UNSIGNED, share DOUBLE, since DATETIME(6), badge VARBINARY(8))`;
+const MARKUP = `<img src=x onerror=alert(1)>'); -- \\`;
+const field = (name: string) => page.getByLabel(name, { exact: true });
+
+test('a row of an operator table is added, edited and deleted, with its statement shown', async () => {
+  await tab.query(OWNERS);
+  await tab.query(`INSERT INTO owners VALUES
+    ('web', 'first\\r\\nsecond', FALSE, 18446744073709551615, 0.1e0 + 0.2e0, '2020-01-01 00:00:00.123456', X'00ff')`);
+  const owners = () => tab.query('SELECT * FROM owners ORDER BY service');
+  const [web] = await owners();
+  await tab.go('tables');
+  await sees(tab.rows('Operator tables'), 'owners');
+  await tab.checkPhoneLayout();
+  await tab.panel('Operator tables').getByRole('link', { name: 'owners' }).click();
+  await sees(tab.rows('Rows', 'web'), '18446744073709551615', '00ff');
+
+  await button(page, 'Add row').press('Enter');
+  await field('service').and(page.locator(':focus')).waitFor();
+  await page.keyboard.type('api2');
+  await field('team').fill(MARKUP);
+  await field('badge').fill('xyz');
+  await sees(page.getByRole('alert'), 'two hexadecimal digits');
+  await field('badge is NULL').check();
+  await tab.checkAccessibility();
+  await tab.checkPhoneLayout();
+  await button(page, 'Save').press('Enter');
+  await sees(tab.dialog, "INSERT INTO `owners` SET `service` = 'api2'");
+  await tab.confirm('Save row');
+  await sees(tab.rows('Rows', 'api2'), MARKUP);
+  const api = { service: 'api2', team: MARKUP, pager: true, budget: null, share: null, since: null, badge: null };
+  assert.deepEqual(await owners(), [api, web]);
+
+  await button(tab.rows('Rows', 'web'), 'Edit').press('Enter');
+  await field('pager').selectOption('true');
+  await button(page, 'Save').press('Enter');
+  await sees(tab.dialog, 'UPDATE `owners` SET `pager` = TRUE WHERE');
+  await tab.confirm('Save row');
+  assert.deepEqual(await owners(), [api, { ...web, pager: true }]);
+  await button(tab.rows('Rows', 'web'), 'Edit').and(page.locator(':focus')).waitFor();
+
+  await button(tab.rows('Rows', 'api2'), 'Delete').click();
+  await tab.confirm('Delete row');
+  assert.deepEqual(await owners(), [{ ...web, pager: true }]);
+});
+
+test('an edit and a deletion fail if the row has changed meanwhile', async () => {
+  const stored = () => tab.query('SELECT team, CAST(budget AS CHAR) AS budget FROM owners');
+  await page.reload();
+  await button(tab.rows('Rows', 'web'), 'Edit').click();
+  await field('team').fill('mine');
+  await tab.query('UPDATE owners SET budget = 18446744073709551614');
+  await sees(tab.rows('Rows', 'web'), '18446744073709551614');
+  await button(page, 'Save').click();
+  await button(tab.dialog, 'Save row').click();
+  await sees(tab.dialog.getByRole('alert'), 'The row has changed');
+  await tab.confirm('Close');
+  assert.deepEqual(await stored(), [{ team: 'first\r\nsecond', budget: '18446744073709551614' }]);
+
+  await button(tab.rows('Rows', 'web'), 'Delete').click();
+  await tab.query('UPDATE owners SET team = NULL');
+  await button(tab.dialog, 'Delete row').click();
+  await sees(tab.dialog.getByRole('alert'), 'The row has changed');
+  await tab.confirm('Close');
+  assert.deepEqual(await stored(), [{ team: null, budget: '18446744073709551614' }]);
+});
+
+test('an operator table is edited with WRITE on it, and its past is read-only', async () => {
+  await tab.query('CREATE TABLE drained (address VARCHAR(64) PRIMARY KEY)');
+  await tab.query("INSERT INTO drained VALUES ('10.0.0.1:80')");
+  await takeSamples(1);
+  const [sample] = await tab.query('SELECT UNIX_TIMESTAMP(NOW()) + 1 AS s');
+  const writer = await tab.logInNewUser('walt', ['reader', 'WRITE ON drained']);
+  await writer.go('tables/owners');
+  await sees(writer.panel('Rows'), 'Requires the NODE_ADMIN or WRITE ON owners privilege');
+  assert.equal(await button(writer.page, 'Edit').isDisabled(), true);
+  await writer.go('tables/drained');
+  await button(writer.rows('Rows', '10.0.0.1'), 'Delete').click();
+  await writer.confirm('Delete row');
+  await sees(writer.panel('Rows'), 'This table has no rows');
+
+  await writer.go(`tables/drained?at=${atParam(Number(sample?.s) * 1000)}`);
+  await sees(writer.panel('Rows'), '10.0.0.1:80', 'Changes are disabled while you view the past');
+  writer.checkErrors(/status of 403/);
+  await writer.page.context().close();
 });
