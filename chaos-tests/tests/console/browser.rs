@@ -135,6 +135,29 @@ async fn incidents_on_real_databases_are_charted_and_explained() -> Result<()> {
     run_browser_tests(&cluster, "incidents", args).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn kills_end_queries_and_sessions_on_mysql_and_postgresql() -> Result<()> {
+    if skips() {
+        return Ok(());
+    }
+    let (cluster, postgres, mysql) = tokio::try_join!(
+        Cluster::start(1),
+        Database::start_current(Kind::Postgres, &[]),
+        Database::start_current(Kind::Mysql, &[]),
+    )?;
+    let (Some(postgres), Some(mysql)) = (postgres, mysql) else { return Ok(()) };
+    let args = vec![
+        format!("http://{}", cluster.member(1).http_addr),
+        cluster.endpoints().join(","),
+        binary("unum")?.display().to_string(),
+        cluster.dir().display().to_string(),
+        postgres.port.to_string(),
+        mysql.port.to_string(),
+    ];
+    run_browser_tests(&cluster, "kills", args).await
+}
+
 /// Reports a skip if a prerequisite is missing.
 fn skips() -> bool {
     let has_packages = Path::new(&source_path(CONSOLE)).join("node_modules/playwright-core").exists();
