@@ -300,7 +300,7 @@ test('a report compares with a baseline and can be downloaded', async () => {
     .getByText(ORDERS)
     .first()
     .boundingBox();
-  assert.ok(statement && statement.width > 200, `the statement is ${statement?.width} pixels wide`);
+  assert.ok(statement && statement.width > 200 && statement.x + statement.width < 1280, JSON.stringify(statement));
   await tab.checkPhoneLayout();
   assert.match(await tab.download('Download HTML'), /^\s*<!DOCTYPE html>.*A statement slowed/s);
 });

@@ -80,12 +80,14 @@ function ChartCard({ chart }: { chart: ReportChart }) {
 }
 
 function TableCard({ table }: { table: ReportTable }) {
+  // A wide table scrolls, and its figures mean nothing without their statement.
+  const columns = table.columns.toSorted((a, b) => Number(b.unit === 'statement') - Number(a.unit === 'statement'));
   return (
     <SourceCard source={table} isEmpty={table.rows.length === 0}>
       <div class="report-table">
         <DataTable
           label={table.title}
-          columns={table.columns.map((column) => tableColumn(column, table.rows))}
+          columns={columns.map((column) => tableColumn(column, table.rows))}
           rows={table.rows}
           pageSize={20}
         />
