@@ -26,11 +26,9 @@ async fn every_page_works_in_chromium_on_three_replicas() -> Result<()> {
         return Ok(());
     }
     let (cluster, authority) = Cluster::start_secured(3).await?;
+    create_user(&cluster, "ann", "admin").await?;
+    create_user(&cluster, "bob", "reader").await?;
     let root = cluster.client_of_all()?;
-    for (user, role) in [("ann", "admin"), ("bob", "reader")] {
-        root.query(&format!("CREATE USER {user} IDENTIFIED BY '{PASSWORD}'")).await?;
-        root.query(&format!("GRANT {role} TO {user}")).await?;
-    }
     let _fleet = fleet::start(&root).await?;
 
     let certificates = authority.dir_of("replica/1").display().to_string();
@@ -58,12 +56,9 @@ async fn programs_show_their_own_tables_and_no_database_panels() -> Result<()> {
         return Ok(());
     }
     let (cluster, _authority) = Cluster::start_secured(1).await?;
-    let root = cluster.client_of_all()?;
-    for (user, grant) in [("ann", "admin"), ("bob", "SELECT ON cluster_idle")] {
-        root.query(&format!("CREATE USER {user} IDENTIFIED BY '{PASSWORD}'")).await?;
-        root.query(&format!("GRANT {grant} TO {user}")).await?;
-    }
-    programs::push(&root).await?;
+    create_user(&cluster, "ann", "admin").await?;
+    create_user(&cluster, "bob", "SELECT ON cluster_idle").await?;
+    programs::push(&cluster.client_of_all()?).await?;
     let url = format!("https://{}", cluster.member(1).http_addr);
     run_browser_tests(&cluster, "programs", vec![url, PASSWORD.to_owned(), fleet::HOSTILE.to_owned()]).await
 }
@@ -75,9 +70,7 @@ async fn services_show_their_requests_changes_and_verdicts() -> Result<()> {
         return Ok(());
     }
     let (cluster, _authority) = Cluster::start_secured(1).await?;
-    let root = cluster.client_of_all()?;
-    root.query(&format!("CREATE USER ann IDENTIFIED BY '{PASSWORD}'")).await?;
-    root.query("GRANT admin TO ann").await?;
+    create_user(&cluster, "ann", "admin").await?;
     let url = format!("https://{}", cluster.member(1).http_addr);
     run_browser_tests(&cluster, "services", vec![url, PASSWORD.to_owned()]).await
 }
@@ -89,9 +82,7 @@ async fn actions_show_their_statements_and_exact_results() -> Result<()> {
         return Ok(());
     }
     let (cluster, _authority) = Cluster::start_secured(1).await?;
-    let root = cluster.client_of_all()?;
-    root.query(&format!("CREATE USER ann IDENTIFIED BY '{PASSWORD}'")).await?;
-    root.query("GRANT admin TO ann").await?;
+    create_user(&cluster, "ann", "admin").await?;
     let url = format!("https://{}", cluster.member(1).http_addr);
     run_browser_tests(&cluster, "actions", vec![url, PASSWORD.to_owned()]).await
 }
@@ -103,9 +94,7 @@ async fn replicas_share_a_logout_and_show_the_loss_of_quorum() -> Result<()> {
         return Ok(());
     }
     let (cluster, _authority) = Cluster::start_secured(3).await?;
-    let root = cluster.client_of_all()?;
-    root.query(&format!("CREATE USER ann IDENTIFIED BY '{PASSWORD}'")).await?;
-    root.query("GRANT admin TO ann").await?;
+    create_user(&cluster, "ann", "admin").await?;
     let mut args = vec![PASSWORD.to_owned()];
     for member in &cluster.members {
         args.push(format!("https://{}={}", member.http_addr, cluster.process(member.id)?.id()));
@@ -156,6 +145,13 @@ async fn kills_end_queries_and_sessions_on_mysql_and_postgresql() -> Result<()> 
         mysql.port.to_string(),
     ];
     run_browser_tests(&cluster, "kills", args).await
+}
+
+async fn create_user(cluster: &Cluster, user: &str, grant: &str) -> Result<()> {
+    let root = cluster.client_of_all()?;
+    root.query(&format!("CREATE USER {user} IDENTIFIED BY '{PASSWORD}'")).await?;
+    root.query(&format!("GRANT {grant} TO {user}")).await?;
+    Ok(())
 }
 
 /// Reports a skip if a prerequisite is missing.
