@@ -23,14 +23,14 @@ AS SELECT a.node_type, a.node_id, 'file' AS item, SUBSTRING(a.message, 8) AS val
 FROM cluster_agents a JOIN nodes n ON n.node_type = a.node_type AND n.id = a.node_id
 WHERE a.table_name = 'rendered_file' AND a.message LIKE 'stale: %' AND n.status <> 'removed';
 
--- An agent's sources have their own rules. The message can quote data, so alerts omit it.
+-- The label marks an SDK's node; an agent's sources have their own rules.
+-- The message can quote data, so alerts omit it.
 CREATE RULE table_failing SEVERITY WARNING FOR '1m'
 HINT 'The program cannot read one of its tables, so queries return old rows. See the message in cluster_agents.'
 AS SELECT a.node_type, a.node_id, a.table_name AS item, 'failing' AS value, 'ok' AS reference, n.status <> 'up' AS stale
 FROM cluster_agents a JOIN nodes n ON n.node_type = a.node_type AND n.id = a.node_id
-WHERE a.table_name <> 'rendered_file' AND n.status IN ('up', 'stale')
-  AND a.message LIKE 'stale: %' AND a.message NOT LIKE '%last push did not update this table%'
-  AND NOT EXISTS (SELECT 1 FROM cluster_sources s WHERE s.node_type = a.node_type AND s.node_id = a.node_id);
+WHERE n.labels LIKE '%"unum.pushes_all_tables":%' AND n.status IN ('up', 'stale')
+  AND a.message LIKE 'stale: %' AND a.message NOT LIKE '%last push did not update this table%';
 
 CREATE RULE disk_nearly_full SEVERITY WARNING FOR '5m'
 HINT 'Free or add disk space. Look for old logs and backups, retained WAL or binary logs, and the largest tables in cluster_table_sizes.'
