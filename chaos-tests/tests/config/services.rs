@@ -13,11 +13,11 @@ use unum_chaos_tests::harness::host::skip_unless;
 use unum_chaos_tests::harness::http::Http;
 use unum_chaos_tests::harness::query::{first, reaches, texts};
 use unum_chaos_tests::harness::rollouts::{sample_quickly, until_rows, until_sampled, until_state};
+use unum_chaos_tests::harness::source_path;
 use unum_client::Client;
 
 const NODES: usize = 5;
 const BAKE_S: u64 = 8;
-const PYTHON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/python");
 
 #[derive(Clone, Copy)]
 enum Framework {
@@ -62,8 +62,8 @@ impl Service {
         let (program, mut arguments) = match self.framework {
             Framework::Axum => (binary("examples/measured_service")?, vec![member.addr.clone()]),
             Framework::FastApi => {
-                let (path, script) =
-                    (format!("PYTHONPATH={PYTHON}/src"), format!("{PYTHON}/examples/measured_service.py"));
+                let path = format!("PYTHONPATH={}", source_path("client/python/src"));
+                let script = source_path("client/python/examples/measured_service.py");
                 (Path::new("env").into(), vec![path, "python3".into(), "-B".into(), script, member.http_addr.clone()])
             }
         };

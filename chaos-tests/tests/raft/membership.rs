@@ -78,13 +78,14 @@ async fn wiped_replica_cannot_rejoin_under_its_old_id() -> anyhow::Result<()> {
     assert_eq!(code, Some(78), "{log}");
     assert!(log.contains(&format!("replica {wiped} is registered with another data directory")), "{log}");
     assert!(log.contains(&format!("`unum member replace {wiped} NEW_ID=")), "{log}");
-    assert!(log.contains("with --join and an unused id. If most replicas were wiped"), "{log}");
+    assert!(log.contains("If most replicas were wiped"), "{log}");
 
     // The remedy in the error message works.
-    let removed = cluster.unum(&["member", "remove", &wiped.to_string()])?;
-    assert_eq!(removed.code, Some(0), "{removed:?}");
     cluster.members.rotate_left(usize::from(wiped == 1));
     cluster.join(4)?;
+    let new = format!("4={}", cluster.member(4).peer_addr);
+    let replaced = cluster.unum(&["member", "replace", &wiped.to_string(), &new])?;
+    assert_eq!(replaced.code, Some(0), "{replaced:?}");
     cluster.wait_until_answers(4).await?;
     assert_eq!(read_counter(&cluster.client(4)?, "a").await?, 7);
     Ok(())

@@ -42,6 +42,8 @@ const ALLOWED: &[&str] = &[
     // Stored texts.
     "proto/src/stored_text.rs",
     "server/console/src/lib/fallback.ts",
+    // A refusal of `apply`, whose text is part of the data format.
+    "server/service/src/mutation/config_outcome.rs",
     // Logs and errors of databases and their drivers.
     "client/agent/src/engines/mysql/remedies.rs",
     "client/agent/src/engines/postgres/remedies.rs",
