@@ -126,7 +126,7 @@ def test_short_lived_processes_lose_no_counts(cluster: Cluster, drivers: Drivers
 def test_crash_makes_the_total_a_lower_bound(cluster: Cluster, drivers: Drivers) -> None:
     since = sample(cluster)
     crashing = drivers.publish(tables=[counter_table(row(requests=3))])
-    until(lambda: cluster.metric("unum_presence_streams"))
+    cluster.await_presence()
     crashing.kill()
     drivers.publish(tables=[counter_table(row(requests=5))]).stop()
     assert total(cluster, since) == (8, True)
@@ -170,7 +170,7 @@ def test_last_push_does_not_displace_another_process(cluster: Cluster, drivers: 
 
 def test_last_push_waits_for_the_lease_of_a_crashed_predecessor(cluster: Cluster, drivers: Drivers) -> None:
     crashing = drivers.publish(tables=[counter_table(row(requests=1))])
-    until(lambda: cluster.metric("unum_presence_streams"))
+    cluster.await_presence()
     successor = drivers.start(tables=[counter_table(row(requests=2))])
     crashing.kill()
     successor.stop()

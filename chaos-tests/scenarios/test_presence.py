@@ -22,7 +22,7 @@ def streams(cluster: Cluster) -> float:
 @pytest.mark.gate
 def test_killed_process_turns_stale_and_its_successor_resumes(cluster: Cluster, drivers: Drivers) -> None:
     crashing = drivers.publish()
-    reaches(lambda: streams(cluster), 1)
+    cluster.await_presence()
     crashing.kill()
     reaches(cluster.statuses, {"a": "stale"})
 
@@ -33,7 +33,7 @@ def test_killed_process_turns_stale_and_its_successor_resumes(cluster: Cluster, 
 
 def test_waiting_successor_takes_over_from_a_killed_process(cluster: Cluster, drivers: Drivers) -> None:
     crashing = drivers.publish()
-    reaches(lambda: streams(cluster), 1)
+    cluster.await_presence()
     successor = drivers.start(tables=[table(row())])
     until(lambda: successor.status("error"))
     crashing.kill()

@@ -6,7 +6,7 @@ from .harness.cluster import Cluster
 from .harness.driver import OFTEN_S, Drivers
 from .harness.following import SQL, follow, until_current, values_of, wait
 from .harness.specs import counter_table, row, setting, table
-from .harness.waiting import reaches, until
+from .harness.waiting import reaches
 
 ROWS = "SELECT requests, status FROM last_known.http"
 
@@ -44,7 +44,7 @@ def test_node_and_follower_move_to_a_cluster_with_lower_revisions(cluster: Clust
     reaches(node.settings, {"size": 1})
     cluster.sql("SET CONFIG web size = 3 WAIT")
 
-    until(lambda: cluster.metric("unum_presence_streams"))
+    cluster.await_presence()
     node.kill()
     reaches(cluster.statuses, {"a": "stale"})
 

@@ -5,6 +5,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from http.client import HTTPConnection
@@ -18,6 +19,8 @@ from .waiting import WAIT_TIMEOUT_S, until
 HOST = "127.0.0.1"
 PORTS = ("grpc", "http", "peer")
 UNKNOWN_TABLE = 1146
+# A replica looks for a new leader every 250 ms, and then forgets the crashes that it has seen meanwhile.
+LEADER_CHECK_S = 0.5
 
 
 class CommandError(Exception):
@@ -165,6 +168,11 @@ class Cluster:
         finally:
             connection.close()
         return sum(float(line.split()[-1]) for line in lines if line.startswith((f"{name} ", f"{name}{{")))
+
+    def await_presence(self) -> None:
+        """Waits until the cluster would notice the crash of its only node."""
+        until(lambda: sum(self.metric("unum_presence_streams", replica) for replica in self.processes))
+        time.sleep(LEADER_CHECK_S)
 
     def unum(self, *arguments: str | Path) -> None:
         endpoints = ",".join(self.address(replica, "grpc") for replica in self.replicas)
