@@ -4,7 +4,7 @@ import { sql } from '../../src/sql/template';
 import { register } from './publisher';
 import type { Tab } from './tab';
 
-export const REQUESTS_PER_PUSH = 1000;
+const REQUESTS_PER_PUSH = 1000;
 
 const DECLARATION = {
   table_name: 'http',
@@ -20,16 +20,19 @@ export interface Behavior {
   /** The time of each request, until the setting changes. */
   delayMs: number;
   failuresPerPush: number;
+  /** Serves a request each millisecond, however often it pushes. Otherwise, a slow test looks like lost traffic. */
+  isSteady?: boolean;
 }
 
 export async function startServing(tab: Tab, name: string, behavior: Behavior) {
-  const { version, failuresPerPush } = behavior;
+  const { version, failuresPerPush, isSteady } = behavior;
   const [node_type = '', id = ''] = name.split('/');
   const node = await register(tab, name, { version, labels: { 'unum.settings_in_memory': 'true' } });
   let { delayMs } = behavior;
   // A fraction makes the column a DOUBLE, and this one is too small to show.
   const counters = { route: '/', served: 0, errors: 0, busy_s: 1e-9 };
   let isFirst = true;
+  let servedAt = Date.now();
 
   const push = async (isLast = false) => {
     const declaration = { ...DECLARATION, is_partial: false, process: name, is_first: isFirst, is_last: isLast };
@@ -42,9 +45,12 @@ export async function startServing(tab: Tab, name: string, behavior: Behavior) {
   return {
     id,
     async serve() {
-      counters.served += REQUESTS_PER_PUSH;
+      const now = Date.now();
+      const requests = isSteady ? now - servedAt : REQUESTS_PER_PUSH;
+      servedAt = now;
+      counters.served += requests;
       counters.errors += failuresPerPush;
-      counters.busy_s += (REQUESTS_PER_PUSH * delayMs) / 1000;
+      counters.busy_s += (requests * delayMs) / 1000;
       await push();
     },
     async apply(change: number, value: string) {

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { after, afterEach, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
 import { atParam } from '../../src/state/selection';
 import { launchChromium } from '../chromium';
 import { diagnoseWith } from './diagnosis';
@@ -22,16 +23,20 @@ await tab.query('ALTER HISTORY INTERVAL 1 HOUR');
 /** Starts four nodes whose requests take 100 ms, and takes the samples that a rollout needs. */
 async function startService(type: string): Promise<Server[]> {
   await page.goto('about:blank');
-  const behavior = { version: '1.0', delayMs: 100, failuresPerPush: 0 };
+  const behavior = { version: '1.0', delayMs: 100, failuresPerPush: 0, isSteady: true };
   const servers = await Promise.all([1, 2, 3, 4].map((n) => startServing(tab, `${type}/${type}_${n}`, behavior)));
-  for (let i = 0; i < 4; i++) await advance(tab, type, servers);
+  for (let i = 0; i < 4; i++) {
+    await setTimeout(300);
+    await advance(tab, type, servers);
+  }
   return servers;
 }
 
 async function advanceUntil(type: string, servers: Server[], id: string, state: string): Promise<void> {
   await until(`rollout ${id} is ${state}`, async () => {
     await advance(tab, type, servers);
-    const [rollout] = await tab.query(`SELECT state FROM inspection.rollouts WHERE change_id = ${id}`);
+    const [rollout] = await tab.query(`SELECT state, reason FROM inspection.rollouts WHERE change_id = ${id}`);
+    assert.notEqual(rollout?.state, 'paused', String(rollout?.reason));
     return rollout?.state === state;
   });
 }
