@@ -11,7 +11,7 @@ use unum_chaos_tests::harness::query::reaches;
 use unum_chaos_tests::webhook_receiver::Receiver;
 use unum_client::{Client, NodeDescription, NodeKey, Publisher, Table, TableSnapshot, Value};
 use unum_proto::schemas::current;
-use unum_report::{Nodes, Reference, Request, Timestamp, diagnose, diagnose_since};
+use unum_report::{Nodes, Reference, Request, Timestamp, collect, diagnose, diagnose_since};
 
 const STATES: &str = "SELECT state FROM inspection.findings ORDER BY id";
 const STATUS: &str = "SELECT status FROM inspection.rules WHERE name = 'incident'";
@@ -245,6 +245,20 @@ async fn an_incident_alerts_once_with_its_cause_and_resolves_only_when_it_ends()
     let recurrence = format!("SELECT DISTINCT node_id FROM diagnose({}, {last}) WHERE status = 'incident'", last - 2);
     // The killed replica has an incident too.
     assert_eq!(rows(&client, &format!("{recurrence} AND node_id <> 'unum_{leader}'")).await?, ["a"]);
+
+    let samples = "SELECT UNIX_TIMESTAMP(sampled_at) * 1000000 DIV 1 FROM information_schema.history_samples";
+    let times =
+        rows(&client, &format!("{samples} WHERE sample_id IN ({}, {last}) ORDER BY sample_id", last - 2)).await?;
+    let (from, to) = (Timestamp(times[0].parse()?), Timestamp(times[1].parse()?));
+    let request = Request { from, to, nodes: Nodes::default(), reference: Reference::Preceding };
+    let report = collect(&client, &request, &mut |_| {}).await?;
+    let mut reported: Vec<_> = report.findings.iter().map(|found| format!("{}|{}", found.node, found.kind)).collect();
+    reported.sort();
+    let diagnosed = format!(
+        "SELECT DISTINCT CONCAT(node_type, '/', node_id), kind FROM diagnose({}, {last}) WHERE status = 'incident' ORDER BY 1, 2",
+        last - 2
+    );
+    assert_eq!(reported, rows(&client, &diagnosed).await?);
     Ok(())
 }
 

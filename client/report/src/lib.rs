@@ -19,7 +19,9 @@ mod events;
 mod gaps;
 pub mod model;
 mod nodes;
+pub mod periods;
 mod range;
+mod recurrences;
 mod render;
 mod request;
 mod rules;
@@ -36,6 +38,7 @@ use self::context::Context;
 pub use self::diagnosis::{Screening, TABLES, statement_shape};
 pub use self::model::{Diagnosis, Report};
 pub use self::nodes::Nodes;
+pub use self::recurrences::{RuleFinding, add_recurrences};
 pub use self::render::{Format, RenderError, render};
 pub use self::request::{Reference, Request};
 pub use self::sql::{Cell, Failure, Record, Rows, Sql, records_of};
@@ -78,8 +81,11 @@ pub async fn collect(
         sections.push(kind.collect(&context).await?);
     }
     start("Findings");
-    let Diagnosis { findings, omitted_findings, mut caveats, .. } =
-        diagnosis::run(&context, diagnosis::Scope::WithSteadyLag, FINDINGS_MAX, &|_| true).await?;
+    let mut diagnosis = diagnosis::run(&context, diagnosis::Scope::WithSteadyLag, FINDINGS_MAX, &|_| true).await?;
+    if matches!(request.reference, Reference::Preceding) {
+        recurrences::add_to_report(sql, &context, FINDINGS_MAX, &mut diagnosis).await?;
+    }
+    let Diagnosis { findings, omitted_findings, mut caveats, .. } = diagnosis;
     let (rules, unread) = rules::collect(&context, &findings).await?;
     let tables: Vec<_> = sections.iter().flat_map(|section| &section.tables).collect();
     for caveat in gaps::caveats(&context, &tables).await?.into_iter().chain(unread) {

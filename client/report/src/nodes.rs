@@ -29,6 +29,13 @@ impl Nodes {
         self.types.iter().cloned().chain(single).collect()
     }
 
+    /// Whether a node, as `type/id`, is selected.
+    pub(crate) fn contains(&self, node: &str) -> bool {
+        let (node_type, id) = node.split_once('/').unwrap_or((node, ""));
+        let is_all = self.types.is_empty() && self.ids_by_type.is_empty();
+        is_all || self.types.contains(node_type) || self.ids_by_type.get(node_type).is_some_and(|ids| ids.contains(id))
+    }
+
     /// The condition on `node_type` and `node_id`.
     pub(crate) fn condition(&self) -> String {
         self.condition_on("node_id")

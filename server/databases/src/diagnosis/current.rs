@@ -1,7 +1,7 @@
 //! `current_incidents()`: the incidents of the latest samples, with a row for each affected database.
 //!
 //! The only replicated state between calls is the calling rule's findings. They determine each node's reference period (see
-//! `periods`), and keep the `kind` of an incident stable while its diagnosis changes.
+//! `unum_report::periods`), and keep the `kind` of an incident stable while its diagnosis changes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,10 +15,10 @@ use unum_catalog::{Node, NodeStatus, State};
 use unum_common::clock;
 use unum_proto::stored::{Finding, RuleStatus, Severity};
 use unum_report::model::Caveat;
+use unum_report::periods::{Period, SAMPLES_MIN, Timeline};
 use unum_report::{Nodes, Timestamp};
 use unum_sql::Error;
 
-use super::periods::{Period, SAMPLES_MIN, Timeline};
 use super::queries::Queries;
 use super::rows::{Incident, Outcome};
 
@@ -96,7 +96,7 @@ pub(super) async fn analyze(queries: &Queries<'_>) -> Result<Outcome, Error> {
     let (caller, state) = (queries.caller, queries.caller.state());
     let no_data = |why: String| Ok(Outcome { no_data: Some(why), ..Outcome::default() });
     let delay = caller.readable_until();
-    let timeline = Timeline::of(state.history()).until(delay.as_ref().map_or(i64::MAX, |(at_us, _)| *at_us));
+    let timeline = super::timeline(caller).until(delay.as_ref().map_or(i64::MAX, |(at_us, _)| *at_us));
     let Some(recent) = timeline.recent() else {
         return no_data(format!("the analysis needs {SAMPLES_MIN} history samples"));
     };

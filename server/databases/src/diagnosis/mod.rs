@@ -1,15 +1,11 @@
 //! Connects the report's analysis to the SQL functions `diagnose()` and `current_incidents()`.
 //!
 //! - `queries`: runs the analysis with the caller's state and privileges.
-//! - `periods`: chooses the samples to analyze, and those to compare with.
 //! - `current`: follows incidents from one sample to the next, for the rule `incident`.
-//! - `recurrences`: adds the rule's incidents that the default reference of a period hides.
 //! - `rows`: the result.
 
 mod current;
-mod periods;
 mod queries;
-mod recurrences;
 mod rows;
 
 use std::sync::Arc;
@@ -20,13 +16,13 @@ use unum_catalog::rules::INCIDENT_RULE;
 use unum_common::clock;
 use unum_proto::schemas::current::{MEMORY_CONSUMERS, SOURCE_PROBLEMS, TABLE_DEFINITIONS};
 use unum_report::model::Caveat;
-use unum_report::{Nodes, Reference, Request, Screening, Timestamp};
+use unum_report::periods::Timeline;
+use unum_report::{Nodes, Reference, Request, RuleFinding, Screening, Timestamp};
 use unum_sql::analysis::{Analysis, Analyzer, Caller, Subject};
 use unum_sql::tables::read_context::SystemTable;
 use unum_sql::{Engine, Error};
 
-use self::periods::Timeline;
-use self::queries::Queries;
+use self::queries::{Queries, error_of};
 use self::rows::{Incident, Outcome};
 
 #[derive(Debug, Clone)]
@@ -77,8 +73,11 @@ impl Analyzer for ReportAnalyzer {
             let delay = caller.readable_until().filter(|(at_us, _)| request.from.0 < *at_us && *at_us < request.to.0);
             request.to = delay.as_ref().map_or(request.to, |(at_us, _)| Timestamp(*at_us));
             let mut diagnosis = queries.diagnose(&request, request.from, &|_: &str| true).await?;
-            if let Subject::Period { nodes, reference_us: None, .. } = subject {
-                recurrences::add(&queries, nodes, &mut diagnosis).await?;
+            if let Subject::Period { reference_us: None, .. } = subject {
+                let known = (&timeline(caller), &incidents(caller)[..]);
+                unum_report::add_recurrences(&queries, known, &request.nodes, &mut diagnosis)
+                    .await
+                    .map_err(error_of)?;
             }
             diagnosis.caveats.extend(delay.map(|(_, why)| Caveat::no_data("Range", why)));
             let outcome = Outcome {
@@ -98,6 +97,16 @@ fn latest_sample_us(caller: &Caller) -> i64 {
     caller.state().history().latest().map_or(0, |sample| sample.at_us)
 }
 
+fn timeline(caller: &Caller) -> Timeline {
+    Timeline::of(caller.state().history().samples().filter(|sample| !sample.is_lost).map(|sample| sample.at_us))
+}
+
+/// The findings of the rule `incident` that the caller may see.
+fn incidents(caller: &Caller) -> Vec<RuleFinding<'_>> {
+    let visible = caller.rules().findings().filter(|(_, found)| found.rule == INCIDENT_RULE && caller.may_see(found));
+    visible.map(|(id, stored)| RuleFinding { id, node: current::node_of(stored), stored }).collect()
+}
+
 fn request_for_finding(caller: &Caller, id: u64) -> Result<Request, Error> {
     let finding = caller.rules().finding(id).filter(|finding| caller.may_see(finding));
     let finding = finding
@@ -107,5 +116,5 @@ fn request_for_finding(caller: &Caller, id: u64) -> Result<Request, Error> {
     let earlier = earlier.filter(|other| other.rule == finding.rule && current::node_of(other) == node);
     let earlier: Vec<_> = earlier.filter(|other| caller.may_see(other)).collect();
     let nodes = Nodes::named((!node.is_empty()).then_some(&node));
-    Timeline::of(caller.state().history()).request_for_finding(finding, &earlier, nodes).ok_or(Error::TooFewSamples(id))
+    timeline(caller).request_for_finding(finding, &earlier, nodes).ok_or(Error::TooFewSamples(id))
 }

@@ -28,13 +28,15 @@ impl Queries<'_> {
         since: Timestamp,
         examines: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<Diagnosis, Error> {
-        unum_report::diagnose_selected(self, request, since, examines, self.screening).await.map_err(
-            |error| match error {
-                unum_sdk::Error::NotPermitted(why) => unum_sql::Error::Denied(why),
-                unum_sdk::Error::Refused(why) => Error::Invalid(why),
-                other => Error::Invalid(other.to_string()),
-            },
-        )
+        unum_report::diagnose_selected(self, request, since, examines, self.screening).await.map_err(error_of)
+    }
+}
+
+pub(super) fn error_of(error: unum_sdk::Error) -> Error {
+    match error {
+        unum_sdk::Error::NotPermitted(why) => Error::Denied(why),
+        unum_sdk::Error::Refused(why) => Error::Invalid(why),
+        other => Error::Invalid(other.to_string()),
     }
 }
 

@@ -4,9 +4,9 @@
 //! node with findings, it therefore stays where it was when they started. That position follows from the replicated
 //! findings alone, so a new leader chooses the same one.
 
-use unum_catalog::history::History;
 use unum_proto::stored::Finding;
-use unum_report::{Nodes, Reference, Request, Timestamp};
+
+use crate::{Nodes, Reference, Request, Timestamp};
 
 /// The number of recent sampling intervals searched for new incidents. There are several, because evaluations can skip
 /// samples.
@@ -19,7 +19,7 @@ const REFERENCE_INTERVALS_MIN: usize = 4;
 const REFERENCE_INTERVALS_MAX: usize = 30;
 
 /// The minimum number of samples for an analysis: the shortest reference period plus one interval.
-pub(super) const SAMPLES_MIN: usize = REFERENCE_INTERVALS_MIN + 2;
+pub const SAMPLES_MIN: usize = REFERENCE_INTERVALS_MIN + 2;
 
 /// An incident is over after this many intervals without its symptom.
 const QUIET_INTERVALS: usize = 3;
@@ -28,11 +28,12 @@ const QUIET_INTERVALS: usize = 3;
 const PINNED_US_MAX: i64 = 24 * 3600 * 1_000_000;
 
 /// The times of the readable samples.
-pub(super) struct Timeline(Vec<i64>);
+#[derive(Debug)]
+pub struct Timeline(Vec<i64>);
 
 /// Positions in a [`Timeline`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Period {
+pub struct Period {
     reference_end: usize,
     start: usize,
     end: usize,
@@ -44,18 +45,19 @@ fn recent_start(end: usize) -> usize {
 }
 
 impl Timeline {
-    pub(super) fn of(history: &History) -> Self {
-        Self(history.samples().filter(|sample| !sample.is_lost).map(|sample| sample.at_us).collect())
+    /// `times_us` are sorted oldest first.
+    pub fn of(times_us: impl Iterator<Item = i64>) -> Self {
+        Self(times_us.collect())
     }
 
     /// Omits the samples after a time.
-    pub(super) fn until(mut self, at_us: i64) -> Self {
+    pub fn until(mut self, at_us: i64) -> Self {
         self.0.truncate(self.position(at_us) + 1);
         self
     }
 
     /// The period of nodes without findings, if there are enough samples.
-    pub(super) fn recent(&self) -> Option<Period> {
+    pub fn recent(&self) -> Option<Period> {
         let end = self.0.len().saturating_sub(1);
         (self.0.len() >= SAMPLES_MIN).then(|| Period {
             reference_end: recent_start(end),
@@ -65,7 +67,7 @@ impl Timeline {
     }
 
     /// The analysis period for a node with `findings`, which must be sorted oldest first.
-    pub(super) fn following(&self, recent: Period, findings: &[&Finding]) -> Period {
+    pub fn following(&self, recent: Period, findings: &[&Finding]) -> Period {
         let open = findings.iter().filter(|finding| finding.resolution == 0 && self.pins(finding, recent.end));
         let start = open.map(|finding| self.start_of(finding)).fold(recent.start, usize::min);
         Period {
@@ -77,7 +79,7 @@ impl Timeline {
 
     /// Builds a request that covers a finding's whole duration, using the reference period against which the finding
     /// was detected.
-    pub(super) fn request_for_finding(&self, finding: &Finding, earlier: &[&Finding], nodes: Nodes) -> Option<Request> {
+    pub fn request_for_finding(&self, finding: &Finding, earlier: &[&Finding], nodes: Nodes) -> Option<Request> {
         let end = if finding.resolution > 0 { self.position(finding.last_seen_at_us) } else { self.recent()?.end };
         let start = self.start_of(finding);
         (start < end).then(|| {
@@ -86,25 +88,25 @@ impl Timeline {
         })
     }
 
-    pub(super) fn request(&self, Period { reference_end, start, end }: Period, nodes: Nodes) -> Request {
+    pub fn request(&self, Period { reference_end, start, end }: Period, nodes: Nodes) -> Request {
         let at = |position: usize| Timestamp(self.0[position]);
         let reference = Reference::Range(at(reference_end.saturating_sub(REFERENCE_INTERVALS_MAX)), at(reference_end));
         Request { from: at(start), to: at(end), nodes, reference }
     }
 
     /// The time after which a symptom must have been seen for its incident to be current.
-    pub(super) fn current_after_us(&self, recent: Period) -> i64 {
+    pub fn current_after_us(&self, recent: Period) -> i64 {
         self.0[recent.end - QUIET_INTERVALS]
     }
 
     /// Whether `at_us` is earlier than the first analyzed sample of `period`.
-    pub(super) fn precedes(&self, period: Period, at_us: i64) -> bool {
+    pub fn precedes(&self, period: Period, at_us: i64) -> bool {
         self.position(at_us) < period.start
     }
 
     /// Whether an open finding is so old that the analyzed period no longer includes its onset or the changes that
     /// preceded it.
-    pub(super) fn has_lost_onset(&self, recent: Period, finding: &Finding) -> bool {
+    pub fn has_lost_onset(&self, recent: Period, finding: &Finding) -> bool {
         self.start_of(finding) + FOLLOWED_INTERVALS_MAX < recent.end
     }
 
