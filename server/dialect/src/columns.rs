@@ -10,12 +10,13 @@ use arrow::array::{
     Int64Builder, LargeStringArray, LargeStringBuilder, NullArray, StringArray, StringBuilder,
     TimestampMicrosecondBuilder, TimestampMillisecondBuilder, TimestampSecondBuilder, UInt64Array, UInt64Builder,
 };
+use arrow::buffer::NullBuffer;
 use arrow::compute::cast;
 use arrow::datatypes::{
-    DataType, Date32Type, DurationMicrosecondType, DurationMillisecondType, DurationSecondType, TimeUnit,
-    TimestampMicrosecondType, TimestampMillisecondType, TimestampSecondType, i256,
+    DataType, DurationMicrosecondType, DurationMillisecondType, DurationSecondType, TimeUnit, TimestampMicrosecondType,
+    TimestampMillisecondType, TimestampSecondType, i256,
 };
-use chrono::DateTime;
+use chrono::{DateTime, NaiveDate};
 use datafusion::common::{Result, ScalarValue, exec_err, internal_err};
 
 use super::types::Type;
@@ -23,13 +24,13 @@ use super::value::{Clock, Decimal, Value};
 use crate::Error;
 
 /// Maximum total output of one function call on one batch.
-const BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Row-by-row access to an Arrow array.
 #[derive(Debug)]
 pub struct Column<'a> {
     kind: Kind<'a>,
-    array: &'a dyn Array,
+    nulls: Option<&'a NullBuffer>,
     /// Whether the array holds a single value that applies to every row.
     is_constant: bool,
 }
@@ -120,13 +121,19 @@ impl<'a> Column<'a> {
             DataType::Duration(_) => Kind::Time(Ticks::new(array)?),
             other => return internal_err!("column type {other} is not canonical"),
         };
-        Ok(Self { kind, array, is_constant })
+        Ok(Self { kind, nulls: array.nulls(), is_constant })
+    }
+
+    /// The value of a constant, or NULL for any other column.
+    pub(crate) fn constant(&self) -> Value<'a> {
+        if self.is_constant { self.get(0) } else { Value::Null }
     }
 
     /// The value of a row.
+    #[inline]
     pub fn get(&self, row: usize) -> Value<'a> {
         let row = if self.is_constant { 0 } else { row };
-        if self.array.is_null(row) {
+        if self.nulls.is_some_and(|nulls| nulls.is_null(row)) {
             return Value::Null;
         }
         match &self.kind {
@@ -135,12 +142,12 @@ impl<'a> Column<'a> {
             Kind::Int(array) => Value::Int(array.value(row)),
             Kind::UInt(array) => Value::UInt(array.value(row)),
             Kind::Double(array) => Value::Double(array.value(row)),
-            Kind::Decimal128(array, scale) => Value::Decimal(Decimal::new(i256::from_i128(array.value(row)), *scale)),
+            Kind::Decimal128(array, scale) => Value::Decimal(Decimal::narrow(array.value(row), *scale)),
             Kind::Decimal256(array, scale) => Value::Decimal(Decimal::new(array.value(row), *scale)),
             Kind::Text(array) => Value::Text(Cow::Borrowed(array.value(row))),
             Kind::Json(array) => Value::Json(Cow::Borrowed(array.value(row))),
             Kind::Bytes(array) => Value::Bytes(Cow::Borrowed(array.value(row))),
-            Kind::Date(array) => Date32Type::to_naive_date_opt(array.value(row)).map_or(Value::Null, Value::Date),
+            Kind::Date(array) => NaiveDate::from_epoch_days(array.value(row)).map_or(Value::Null, Value::Date),
             Kind::DateTime(ticks) => {
                 let time = DateTime::from_timestamp_micros(ticks.micros(row));
                 time.map_or(Value::Null, |time| Value::DateTime(time.naive_utc(), ticks.digits))
@@ -230,6 +237,7 @@ impl Builder {
     }
 
     /// Appends a value, or fails if it is out of range. `of` names the expression in the error.
+    #[inline]
     pub fn push(&mut self, value: &Value<'_>, of: &str) -> Result<()> {
         let range = |shown: String, name: Type| {
             Error::overflow(format!("{} value is out of range in '{of}' ({shown})", name.name()))
@@ -262,7 +270,7 @@ impl Builder {
             ColumnBuffer::Double(column) => column.append_option(value.to_f64().map(|double| double + 0.0)),
             ColumnBuffer::Text(_) | ColumnBuffer::Json(_) => return self.push_text(value, of),
             ColumnBuffer::Bytes(_) => return self.push_bytes(value, of),
-            ColumnBuffer::Date(column) => column.append_option(value.to_date().map(Date32Type::from_naive_date)),
+            ColumnBuffer::Date(column) => column.append_option(value.to_date().map(|date| date.to_epoch_days())),
             ColumnBuffer::Stamp0(column) => column.append_option(stamp(value, 1_000_000)),
             ColumnBuffer::Stamp3(column) => column.append_option(stamp(value, 1_000)),
             ColumnBuffer::Stamp6(column) => column.append_option(stamp(value, 1)),

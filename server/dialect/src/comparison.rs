@@ -2,11 +2,16 @@
 
 use std::cmp::Ordering;
 
+use arrow::array::ArrayRef;
+use arrow::buffer::{NullBuffer, ScalarBuffer};
+use arrow::datatypes::ArrowNativeType;
 use chrono::{NaiveDate, NaiveDateTime};
 
 use super::functions::definition::{Call, Definition, Outcome, Stop, some};
 use super::functions::json::json_scalar;
 use super::functions::json::make::json_of;
+use super::functions::kernel::Batch;
+use super::numbers::{self, Values};
 use super::types::Type;
 use super::value::{Number, Value};
 
@@ -175,13 +180,36 @@ fn extreme(call: &Call<'_>, wanted: Ordering) -> Outcome {
     if is_none { Err(Stop::Null) } else { Ok(best.clone().into_owned()) }
 }
 
+fn extremes(batch: &Batch<'_>, wanted: Ordering) -> Option<ArrayRef> {
+    fn of<T: ArrowNativeType + PartialOrd>(best: &[T], other: &[T], wanted: Ordering) -> Option<ScalarBuffer<T>> {
+        let better = |(best, other): (&T, &T)| Some(if other.partial_cmp(best)? == wanted { *other } else { *best });
+        numbers::all(best.iter().zip(other).map(better))
+    }
+    let mut best = batch.numbers(0)?;
+    for at in 1..batch.constants.count() {
+        let other = batch.numbers(at)?;
+        best.values = match (&best.values, &other.values) {
+            (Values::Int(a), Values::Int(b)) => Values::Int(of(a, b, wanted)?),
+            (Values::Double(a), Values::Double(b)) => Values::Double(of(a, b, wanted)?),
+            (Values::Exact(a, scale), Values::Exact(b, same)) if scale == same => {
+                Values::Exact(of(a, b, wanted)?, *scale)
+            }
+            _ => return None,
+        };
+        best.nulls = NullBuffer::union(best.nulls.as_ref(), other.nulls.as_ref());
+    }
+    best.into_column(batch.constants.returns)
+}
+
 pub(super) static GREATEST: Definition = Definition::new(
     "greatest",
     "GREATEST(value, …)",
     (2, usize::MAX),
     |_| Type::Null,
     |call| extreme(call, Ordering::Greater),
-);
+)
+.with_kernel(|batch| extremes(batch, Ordering::Greater));
 
 pub(super) static LEAST: Definition =
-    Definition::new("least", "LEAST(value, …)", (2, usize::MAX), |_| Type::Null, |call| extreme(call, Ordering::Less));
+    Definition::new("least", "LEAST(value, …)", (2, usize::MAX), |_| Type::Null, |call| extreme(call, Ordering::Less))
+        .with_kernel(|batch| extremes(batch, Ordering::Less));

@@ -2,9 +2,12 @@
 
 use std::borrow::Cow;
 
+use arrow::array::ArrayRef;
 use chrono::{Datelike, Duration, NaiveDateTime, Timelike};
 
 use super::functions::definition::{Definition, Stop, some};
+use super::functions::kernel::Batch;
+use super::numbers::Values;
 use super::types::Type;
 use super::value::{Clock, Decimal, Value};
 
@@ -15,7 +18,17 @@ pub(super) static CONVERT: Definition = Definition::new(
     (1, 1),
     |_| Type::Null,
     |call| Ok(call.any(0).clone().into_owned()),
-);
+)
+.with_kernel(converted);
+
+/// Converts numbers that are in the range of the return type.
+fn converted(batch: &Batch<'_>) -> Option<ArrayRef> {
+    batch.numbers(0)?.into_column(batch.constants.returns)
+}
+
+fn unsigned(batch: &Batch<'_>) -> Option<ArrayRef> {
+    batch.numbers(0).filter(|numbers| matches!(numbers.values, Values::Int(_)))?.into_column(Type::UInt)
+}
 
 /// Converts a value to a boolean: nonzero is true.
 pub(super) static TRUTH: Definition =
@@ -33,7 +46,8 @@ pub(super) static FINITE: Definition = Definition::new(
             "DOUBLE value is out of range in an aggregate; use CAST(… AS DECIMAL(65,30)) or filter the rows".into(),
         )),
     },
-);
+)
+.with_kernel(|batch| batch.map_doubles(Some));
 
 /// `-a`.
 pub(super) static NEGATE: Definition = Definition::new(
@@ -74,7 +88,8 @@ pub(super) static BIT_NOT: Definition = Definition::new(
 
 /// Converts a value to a 64-bit pattern for bitwise operations.
 pub(super) static BITS: Definition =
-    Definition::new("bits", "value", (1, 1), |_| Type::UInt, |call| call.bits(0).map(Value::UInt));
+    Definition::new("bits", "value", (1, 1), |_| Type::UInt, |call| call.bits(0).map(Value::UInt))
+        .with_kernel(unsigned);
 
 /// `CAST(a AS SIGNED)`. On overflow, UNSIGNED values wrap around and other values saturate.
 pub(super) static SIGNED: Definition = Definition::new(
@@ -93,7 +108,8 @@ pub(super) static SIGNED: Definition = Definition::new(
             other => some(other.to_i64())?,
         }))
     },
-);
+)
+.with_kernel(converted);
 
 /// `CAST(a AS UNSIGNED)`. Negative integers become their two's complement.
 pub(super) static UNSIGNED: Definition = Definition::new(
@@ -106,7 +122,8 @@ pub(super) static UNSIGNED: Definition = Definition::new(
         Value::Decimal(decimal) if decimal.is_negative() => Ok(Value::UInt(0)),
         other => some(other.to_bits()).map(Value::UInt),
     },
-);
+)
+.with_kernel(unsigned);
 
 /// `CAST(a AS CHAR(n))`: truncates to `n` characters.
 pub(super) static CHARACTERS: Definition = Definition::new(
@@ -161,7 +178,8 @@ pub(super) static DECIMAL: Definition = Definition::new(
         })
         .map(Value::Decimal)
     },
-);
+)
+.with_kernel(converted);
 
 /// `CAST(a AS DATETIME(n))` and `TIME(n)`: rounds to `n` fractional digits.
 pub(super) static TEMPORAL: Definition = Definition::new(

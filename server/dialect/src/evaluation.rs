@@ -1,13 +1,16 @@
 //! Invocation logic shared by the MySQL functions: folds constants and converts arguments to columns.
 
-use arrow::array::ArrayRef;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs};
 
 use super::columns::{Column, canonical};
+use super::types::Type;
 
 /// Argument arrays, each with a flag that is set if it holds one constant for all rows.
-pub(super) struct Arguments(Vec<(ArrayRef, bool)>);
+pub(crate) struct Arguments(Vec<(ArrayRef, bool)>);
 
 impl Arguments {
     pub(super) fn new(args: &[ColumnarValue]) -> Result<Self> {
@@ -21,6 +24,30 @@ impl Arguments {
     /// Returns a row-by-row accessor for each argument.
     pub(super) fn columns(&self) -> Result<Vec<Column<'_>>> {
         self.0.iter().map(|(array, constant)| Column::new(array, *constant)).collect()
+    }
+
+    /// The positions of the arguments that are not constant.
+    pub(super) fn varying(&self) -> impl Iterator<Item = usize> {
+        self.0.iter().enumerate().filter(|(_, (_, constant))| !constant).map(|(at, _)| at)
+    }
+
+    pub(super) fn array(&self, at: usize) -> &ArrayRef {
+        &self.0[at].0
+    }
+
+    /// An argument with a value for each row.
+    pub(super) fn repeated(&self, at: usize, rows: usize) -> Option<ArrayRef> {
+        match self.0.get(at)? {
+            (array, false) => Some(Arc::clone(array)),
+            // A long string would be copied for each row.
+            (array, true) if Type::from(array.data_type()).is_textual() => None,
+            (array, true) => ScalarValue::try_from_array(array, 0).and_then(|one| one.to_array_of_size(rows)).ok(),
+        }
+    }
+
+    /// Whether evaluating whole columns can pay off. A constant call has one row, and a call of NULLs ends early.
+    pub(super) fn suit_kernels(&self) -> bool {
+        self.varying().next().is_some() && self.0.iter().all(|(array, _)| array.logical_null_count() < array.len())
     }
 }
 

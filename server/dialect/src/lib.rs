@@ -11,8 +11,8 @@
 //! 3. `lower` replaces the calls with native DataFusion expressions where the semantics match, and otherwise with
 //!    Unum's implementations (`scalar_udf`, `arithmetic`, `comparison`, `conversion`, `functions`).
 //!
-//! `value` converts values between types, and `columns` maps them to and from Arrow. Where MySQL returns NULL with a
-//! warning, so does this crate (`warnings`).
+//! `value` converts values between types, and `columns` maps them to and from Arrow. Common calls are evaluated on whole
+//! columns (`numbers`, `functions::kernel`). Where MySQL returns NULL with a warning, so does this crate (`warnings`).
 
 mod arithmetic;
 mod assignment;
@@ -38,6 +38,7 @@ mod list_aggregates;
 mod logical_functions;
 pub mod lower;
 mod non_finite;
+mod numbers;
 pub mod operator;
 mod percentile;
 mod pipes;

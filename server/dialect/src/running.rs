@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};
-use datafusion::common::{Result, resources_datafusion_err};
+use datafusion::common::{Result, ScalarValue, resources_datafusion_err};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -18,8 +19,11 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use unum_proto::model::Diagnostic;
 
-/// Rows evaluated between cancellation checks. A single row can take a millisecond.
-const ROWS_PER_CANCEL_CHECK: usize = 4;
+/// The time that should pass between cancellation checks. A row takes from nanoseconds to a millisecond.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_micros(200);
+
+/// The most rows between cancellation checks, which bounds the delay when slow rows follow quick ones.
+const ROWS_PER_CANCEL_CHECK_MAX: usize = 128;
 
 /// Spawns a task on the query threads. Dropping the returned handle aborts the task.
 pub type Start = Arc<dyn Fn(BoxFuture<'static, ()>) -> Box<dyn Any + Send> + Send + Sync>;
@@ -37,6 +41,8 @@ pub struct Running {
     pub(super) warnings: Arc<Mutex<BTreeMap<String, Diagnostic>>>,
     /// Records what the result depends on.
     pub tracer: Option<Arc<dyn Tracer>>,
+    /// The current outer row of each enclosing subquery, by its ID.
+    outer_rows: Vec<(usize, Arc<[ScalarValue]>)>,
 }
 
 /// The callers who would get the same result, given equal privileges and session settings.
@@ -97,6 +103,18 @@ pub fn nested() -> Running {
     with(|outer| Running { start: outer.start.clone(), ..Running::new(outer.ended.clone()) }).unwrap_or_default()
 }
 
+/// Runs a subquery for one outer row. The row is not in the plan, because statements share their plans.
+pub async fn with_outer_row<T>(subquery: usize, row: Arc<[ScalarValue]>, run: impl Future<Output = T>) -> T {
+    let mut running = with(Running::clone).unwrap_or_default();
+    running.outer_rows.push((subquery, row));
+    scope(running, run).await
+}
+
+/// A value of the row that was passed to [`with_outer_row`].
+pub fn outer_value(subquery: usize, position: usize) -> Option<ScalarValue> {
+    with(|running| running.outer_rows.iter().rfind(|(own, _)| *own == subquery)?.1.get(position).cloned())?
+}
+
 /// Calls `ask` with the current statement's context, if there is one.
 pub(super) fn with<T>(ask: impl FnOnce(&Running) -> T) -> Option<T> {
     RUNNING.try_with(ask).ok()
@@ -153,22 +171,33 @@ pub fn makes(bytes: usize, times: usize) -> Result<()> {
 #[derive(Debug)]
 pub struct Watch {
     ended: Option<CancellationToken>,
-    rows: usize,
+    /// The number of rows from the last check to the next one, and how many of them are left.
+    stride: usize,
+    left: usize,
+    checked: Option<Instant>,
 }
 
 impl Watch {
     /// Creates a cancellation check for the current statement.
     pub fn of_statement() -> Self {
-        Self { ended: with(|running| running.ended.clone()), rows: 0 }
+        Self { ended: with(|running| running.ended.clone()), stride: 2, left: 2, checked: None }
     }
 
-    /// Counts a row, and checks for cancellation every `ROWS_PER_CANCEL_CHECK` rows.
+    /// Counts a row, and checks for cancellation if that is due.
     ///
     /// # Errors
     /// If the check finds the statement cancelled.
+    #[inline]
     pub fn row(&mut self) -> Result<()> {
-        self.rows += 1;
-        if self.rows.is_multiple_of(ROWS_PER_CANCEL_CHECK) { self.look() } else { Ok(()) }
+        self.left -= 1;
+        if self.left > 0 {
+            return Ok(());
+        }
+        let now = Instant::now();
+        let was_quick = self.checked.replace(now).is_none_or(|last| now - last < CANCEL_CHECK_INTERVAL);
+        self.stride = if was_quick { (2 * self.stride).min(ROWS_PER_CANCEL_CHECK_MAX) } else { 1 };
+        self.left = self.stride;
+        self.look()
     }
 
     /// Checks for cancellation immediately.
@@ -183,6 +212,26 @@ impl Watch {
     }
 }
 
+/// Starts a part of the current statement on the query threads. Without such threads, it runs when it is awaited.
+/// Dropping the result cancels it.
+pub fn spawn<T: Send + 'static>(task: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+    let Some(running) = with(Running::clone) else { return task };
+    let start = running.start.clone();
+    let task = RUNNING.scope(running, task);
+    let Some(start) = start else { return task.boxed() };
+    let (sender, made) = oneshot::channel();
+    let started = start(Box::pin(async move {
+        // Sending fails only if the caller has stopped waiting.
+        let _ = sender.send(task.await);
+    }));
+    Box::pin(async move {
+        let made = made.await;
+        drop(started);
+        // The sender is dropped only if the task panicked or the runtime shut down.
+        made.expect("a task of the statement ended without a result")
+    })
+}
+
 /// Propagates the statement's context to the tasks that DataFusion spawns.
 struct ContextPropagator;
 
@@ -190,22 +239,7 @@ type TaskOutput = Box<dyn Any + Send>;
 
 impl JoinSetTracer for ContextPropagator {
     fn trace_future(&self, task: BoxFuture<'static, TaskOutput>) -> BoxFuture<'static, TaskOutput> {
-        let Some(running) = with(Running::clone) else { return task };
-        let start = running.start.clone();
-        let task = RUNNING.scope(running, task);
-        let Some(start) = start else { return task.boxed() };
-        // Start the task immediately, as a normal spawn would.
-        let (sender, made) = oneshot::channel();
-        let started = start(Box::pin(async move {
-            // Sending fails only if the caller has stopped waiting.
-            let _ = sender.send(task.await);
-        }));
-        Box::pin(async move {
-            let made = made.await;
-            drop(started);
-            // The sender is dropped only if the task panicked or the runtime shut down.
-            made.expect("a task of the statement ended without a result")
-        })
+        spawn(task)
     }
 
     fn trace_block(&self, task: Box<dyn FnOnce() -> TaskOutput + Send>) -> Box<dyn FnOnce() -> TaskOutput + Send> {

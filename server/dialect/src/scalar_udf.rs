@@ -1,4 +1,4 @@
-//! Row-by-row evaluation of scalar functions over columns, with the return type fixed during lowering.
+//! Evaluation of scalar functions over columns, with the return type fixed during lowering.
 
 use std::any::Any;
 use std::hash::{Hash, Hasher};
@@ -12,10 +12,11 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-use super::columns::Builder;
+use super::columns::{Builder, Column};
 use super::conversion::FINITE;
 use super::evaluation::{Arguments, folded, invoked};
-use super::functions::definition::{Call, Definition, Memo, Stop};
+use super::functions::definition::{Call, Definition, Stop};
+use super::functions::kernel::Batch;
 use super::running::Watch;
 use super::types::Type;
 use super::value::Value;
@@ -30,9 +31,13 @@ pub(super) struct Evaluated {
 }
 
 impl Evaluated {
+    pub(super) fn new(definition: &'static Definition, returns: Type) -> Self {
+        Self { definition, returns, signature: Signature::user_defined(Volatility::Immutable) }
+    }
+
     /// Builds a call, or folds it to a literal if all arguments are constant.
     pub(super) fn call(definition: &'static Definition, returns: Type, args: Vec<Expr>) -> Result<Expr> {
-        let function = Self { definition, returns, signature: Signature::user_defined(Volatility::Immutable) };
+        let function = Self::new(definition, returns);
         match folded(&args, |known| function.evaluate(known, 1)) {
             Ok(Some(value)) => return Ok(value),
             Err(error) if !fallible::rejects_values(definition.name, returns) => return Err(error),
@@ -55,17 +60,35 @@ impl Evaluated {
 
     fn evaluate(&self, args: &[ColumnarValue], rows: usize) -> Result<ArrayRef> {
         let arguments = Arguments::new(args)?;
-        let columns = arguments.columns()?;
-        let name = self.definition.name.trim_start_matches('#');
-        let memo = Memo::default();
+        match self.by_columns(&arguments, rows)? {
+            Some(column) => Ok(column),
+            None => self.by_rows(&arguments, rows),
+        }
+    }
+
+    fn shown_name(&self) -> &'static str {
+        self.definition.name.trim_start_matches('#')
+    }
+
+    pub(super) fn by_columns(&self, arguments: &Arguments, rows: usize) -> Result<Option<ArrayRef>> {
+        let Some(kernel) = self.definition.kernel.filter(|_| arguments.suit_kernels()) else { return Ok(None) };
+        let constants: Vec<Value<'_>> = arguments.columns()?.iter().map(Column::constant).collect();
+        let constants = Call { name: self.shown_name(), args: &constants, returns: self.returns };
+        Ok(kernel(&Batch { constants: &constants, arguments, rows }))
+    }
+
+    pub(super) fn by_rows(&self, arguments: &Arguments, rows: usize) -> Result<ArrayRef> {
+        let (columns, name) = (arguments.columns()?, self.shown_name());
+        let varying: Vec<usize> = arguments.varying().collect();
+        let mut values: Vec<Value<'_>> = columns.iter().map(Column::constant).collect();
         let mut made = Builder::new(self.returns, rows);
-        let mut values: Vec<Value<'_>> = Vec::with_capacity(columns.len());
         let mut watch = Watch::of_statement();
         for row in 0..rows {
             watch.row()?;
-            values.clear();
-            values.extend(columns.iter().map(|column| column.get(row)));
-            let call = Call { name, args: &values, returns: self.returns, memo: &memo };
+            for &at in &varying {
+                values[at] = columns[at].get(row);
+            }
+            let call = Call { name, args: &values, returns: self.returns };
             match (self.definition.eval)(&call) {
                 Ok(value) => made.push(&value, name)?,
                 Err(Stop::Null) => made.push(&Value::Null, name)?,

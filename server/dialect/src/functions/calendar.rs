@@ -2,7 +2,11 @@
 //!
 //! See `time_format` for formatting and `interval` for intervals.
 
-use chrono::{Datelike, Days, Duration, Months, NaiveDate, NaiveDateTime, NaiveTime};
+use std::ops::Range;
+
+use chrono::{DateTime, Datelike, Days, Duration, Months, NaiveDate, NaiveDateTime, NaiveTime};
+
+use crate::value::Clock;
 
 /// Names of the months.
 pub(crate) const MONTHS: [&str; 12] = [
@@ -24,6 +28,21 @@ pub(crate) const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thurs
 
 /// The highest supported year.
 pub(crate) const YEAR_MAX: i32 = 9999;
+
+/// The years 1 to 9999, in microseconds since 1970.
+pub(crate) const COMMON_ERA: Range<i64> = -62_135_596_800_000_000..253_402_300_800_000_000;
+
+/// Converts a time of the [`COMMON_ERA`].
+#[inline]
+pub(crate) fn time_of_micros(micros: i64) -> NaiveDateTime {
+    DateTime::from_timestamp_micros(micros).unwrap_or_default().naive_utc()
+}
+
+/// The date of a time of the [`COMMON_ERA`].
+#[inline]
+pub(crate) fn date_of_micros(micros: i64) -> NaiveDate {
+    NaiveDate::from_epoch_days(micros.div_euclid(DAY_MICROS) as i32).unwrap_or_default()
+}
 
 pub(crate) fn month_name(date: NaiveDate) -> &'static str {
     MONTHS.get(date.month0() as usize).copied().unwrap_or_default()
@@ -58,21 +77,18 @@ pub(crate) fn date_of_number(days: i64) -> Option<NaiveDate> {
 }
 
 /// Microseconds per day.
-const DAY_MICROS: i128 = 86_400_000_000;
+const DAY_MICROS: i64 = 86_400_000_000;
 
 /// Microseconds since the year 0.
 pub(crate) fn micros_since_year_0(time: NaiveDateTime) -> i128 {
-    let of_day =
-        time.signed_duration_since(time.date().and_time(NaiveTime::MIN)).num_microseconds().unwrap_or_default();
-    i128::from(day_number(time.date())) * DAY_MICROS + i128::from(of_day)
+    i128::from(day_number(time.date()) * DAY_MICROS + Clock::of_day(time.time()).micros())
 }
 
 /// Adds `micros` to `time`. Returns `None` outside years 0 to 9999.
 pub(crate) fn later(time: NaiveDateTime, micros: i128) -> Option<NaiveDateTime> {
-    let micros = micros_since_year_0(time).checked_add(micros)?;
-    let date = date_of_number(i64::try_from(micros.div_euclid(DAY_MICROS)).ok()?)?;
-    let of_day = Duration::microseconds(i64::try_from(micros.rem_euclid(DAY_MICROS)).ok()?);
-    date.and_time(NaiveTime::MIN).checked_add_signed(of_day)
+    let micros = i64::try_from(micros_since_year_0(time).checked_add(micros)?).ok()?;
+    let (of_day, _) = NaiveTime::MIN.overflowing_add_signed(Duration::microseconds(micros.rem_euclid(DAY_MICROS)));
+    Some(date_of_number(micros.div_euclid(DAY_MICROS))?.and_time(of_day))
 }
 
 /// Maps 0000-02-29, which does not exist in MySQL, to February 28.

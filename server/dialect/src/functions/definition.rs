@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use chrono::{NaiveDate, NaiveDateTime};
 use regex::Regex;
 
+use crate::functions::kernel::Kernel;
 use crate::types::Type;
 use crate::value::{Clock, Decimal, Number, Value};
 use crate::warnings;
@@ -27,6 +28,8 @@ pub struct Definition {
     pub returns: fn(&[Argument]) -> Type,
     /// Evaluates the function for one row.
     pub eval: Eval,
+    /// Evaluates the function for a batch of rows, which is faster.
+    pub(crate) kernel: Option<Kernel>,
 }
 
 /// Evaluates the function for one row.
@@ -47,7 +50,11 @@ impl Definition {
         returns: fn(&[Argument]) -> Type,
         eval: Eval,
     ) -> Self {
-        Self { name, usage, least, most, returns, eval }
+        Self { name, usage, least, most, returns, eval, kernel: None }
+    }
+
+    pub(crate) const fn with_kernel(self, kernel: Kernel) -> Self {
+        Self { kernel: Some(kernel), ..self }
     }
 
     /// Adds the call syntax to an evaluation error, unless users cannot call the function.
@@ -97,10 +104,9 @@ pub(crate) fn some<T>(value: Option<T>) -> Result<T, Stop> {
     value.ok_or(Stop::Null)
 }
 
-/// State that a call caches across rows.
-#[derive(Debug, Default)]
-pub struct Memo {
-    regex: RefCell<Option<(String, Regex)>>,
+thread_local! {
+    /// The last pattern that this thread compiled. It rarely changes between rows, or between batches.
+    static LAST_REGEX: RefCell<Option<(String, Regex)>> = const { RefCell::new(None) };
 }
 
 /// A call for one row.
@@ -112,8 +118,6 @@ pub struct Call<'a> {
     pub args: &'a [Value<'a>],
     /// The type of the result.
     pub returns: Type,
-    /// State cached across rows.
-    pub memo: &'a Memo,
 }
 
 /// Typed argument accessors. They return `Stop::Null` if the argument is NULL or cannot be converted.
@@ -194,18 +198,16 @@ impl<'a> Call<'a> {
         some(read)
     }
 
-    /// Calls `with` on the compiled pattern. Caches the last pattern, because it rarely changes between rows.
+    /// Calls `with` on the compiled pattern.
     pub(crate) fn with_regex<T>(&self, pattern: &str, with: impl FnOnce(&Regex) -> T) -> Result<T, Stop> {
-        let mut last = self.memo.regex.borrow_mut();
-        if last.as_ref().is_none_or(|(known, _)| known != pattern) {
+        LAST_REGEX.with_borrow_mut(|last| {
+            if let Some((_, regex)) = last.as_ref().filter(|(known, _)| known == pattern) {
+                return Ok(with(regex));
+            }
             let regex = Regex::new(pattern)
                 .map_err(|e| Stop::error(format!("{pattern:?} is not a valid regular expression: {e}")))?;
-            *last = Some((pattern.to_owned(), regex));
-        }
-        match last.as_ref() {
-            Some((_, regex)) => Ok(with(regex)),
-            None => Err(Stop::Null),
-        }
+            Ok(with(&last.insert((pattern.to_owned(), regex)).1))
+        })
     }
 
     /// Fails if a result of `bytes` bytes would exceed the limit. Call this before allocating the result.

@@ -11,10 +11,11 @@ use crate::value::Value;
 
 /// Whether the call operates on bytes. One binary argument makes all arguments binary.
 pub(super) fn is_binary(call: &Call<'_>) -> bool {
-    call.returns == Type::Bytes || call.args.iter().any(|arg| matches!(arg, Value::Bytes(_)))
+    call.returns == Type::Bytes || call.args.iter().any(Value::is_binary)
 }
 
 /// Returns a string argument. In a binary call, each byte maps to one character.
+#[inline]
 pub(super) fn letters<'a>(call: &Call<'a>, at: usize) -> Result<Cow<'a, str>, Stop> {
     match is_binary(call) {
         true => Ok(Cow::Owned(call.bytes(at)?.iter().map(|byte| char::from(*byte)).collect())),

@@ -1,4 +1,4 @@
-//! MySQL's scalar functions, evaluated one row at a time.
+//! MySQL's scalar functions. Each is defined for one row, and common ones also have a `kernel` for whole columns.
 //!
 //! `definition` describes a function and `all` lists them. `calendar`, `interval`, `time_format`, `letters` and
 //! `returns` are shared helpers; the other modules group functions by topic. The planner handles operators, aggregates,
@@ -14,6 +14,9 @@ pub(crate) mod definition;
 pub(crate) mod hash;
 pub(crate) mod interval;
 pub mod json;
+pub(crate) mod kernel;
+#[cfg(test)]
+mod kernel_tests;
 mod letters;
 mod measures;
 pub(crate) mod misc;

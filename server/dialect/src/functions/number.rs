@@ -1,55 +1,65 @@
 //! Numeric functions: rounding (exact for exact types) and floating-point math. Formatting is in `number_format`.
 
+use arrow::array::ArrayRef;
 use arrow::datatypes::i256;
 
 use crate::functions::definition::{Argument, Call, Definition, Outcome, Stop, some};
+use crate::functions::kernel::Batch;
 use crate::functions::returns;
+use crate::numbers::{Numbers, Values};
 use crate::types::Type;
 use crate::value::{Decimal, Number, SCALE_MAX, Value};
 
+/// Defines a function of one double. It returns `None` outside its domain.
+macro_rules! of_double {
+    ($name:literal, $usage:literal, $of:expr) => {
+        Definition::new($name, $usage, (1, 1), returns::double, |call| unary(call, $of))
+            .with_kernel(|batch| batch.map_doubles($of))
+    };
+}
+
+/// Defines a function that keeps exact numbers exact. `$prepare` reads the other arguments, and returns the
+/// calculations for a decimal and for a double.
+macro_rules! of_number {
+    ($name:literal, $usage:literal, $count:expr, $returns:expr, $prepare:expr) => {
+        Definition::new($name, $usage, $count, $returns, |call| changed(call, $prepare(call)?))
+            .with_kernel(|batch| all_changed(batch, $prepare(batch.constants).ok()?))
+    };
+}
+
 pub(crate) static FUNCTIONS: &[Definition] = &[
-    Definition::new("abs", "abs(number)", (1, 1), same_number, abs),
+    of_number!("abs", "abs(number)", (1, 1), same_number, abs),
     Definition::new("sign", "sign(number)", (1, 1), returns::int, sign),
-    Definition::new("ceil", "ceil(number)", (1, 1), whole_number, |call| whole(call, Decimal::ceil, f64::ceil)),
-    Definition::new("ceiling", "ceiling(number)", (1, 1), whole_number, |call| whole(call, Decimal::ceil, f64::ceil)),
-    Definition::new("floor", "floor(number)", (1, 1), whole_number, |call| whole(call, Decimal::floor, f64::floor)),
-    Definition::new("round", "round(number[, digits])", (1, 2), rounded_number, |call| rounded(call, false)),
-    Definition::new("truncate", "truncate(number, digits)", (2, 2), truncated_number, |call| rounded(call, true)),
-    Definition::new("pow", "pow(number, exponent)", (2, 2), returns::double, |call| binary(call, f64::powf)),
+    of_number!("ceil", "ceil(number)", (1, 1), whole_number, ceil),
+    of_number!("ceiling", "ceiling(number)", (1, 1), whole_number, ceil),
+    of_number!("floor", "floor(number)", (1, 1), whole_number, floor),
+    of_number!("round", "round(number[, digits])", (1, 2), rounded_number, |call| rounding(call, false)),
+    of_number!("truncate", "truncate(number, digits)", (2, 2), truncated_number, |call| rounding(call, true)),
+    Definition::new("pow", "pow(number, exponent)", (2, 2), returns::double, |call| binary(call, f64::powf))
+        .with_kernel(|batch| {
+            let exponent = batch.constants.double(1).ok()?;
+            batch.map_doubles(|base| Some(base.powf(exponent)))
+        }),
     Definition::new("power", "power(number, exponent)", (2, 2), returns::double, |call| binary(call, f64::powf)),
-    Definition::new("sqrt", "sqrt(number)", (1, 1), returns::double, |call| {
-        unary(call, |x| (x >= 0.0).then(|| x.sqrt()))
-    }),
-    Definition::new("exp", "exp(number)", (1, 1), returns::double, |call| unary(call, |x| Some(x.exp()))),
-    Definition::new("ln", "ln(number)", (1, 1), returns::double, |call| unary(call, natural)),
+    of_double!("sqrt", "sqrt(number)", |x| (x >= 0.0).then(|| x.sqrt())),
+    of_double!("exp", "exp(number)", |x| Some(x.exp())),
+    of_double!("ln", "ln(number)", natural),
     Definition::new("log", "log([base, ]number)", (1, 2), returns::double, log),
-    Definition::new("log2", "log2(number)", (1, 1), returns::double, |call| {
-        unary(call, |x| Some(natural(x)? / std::f64::consts::LN_2))
-    }),
-    Definition::new("log10", "log10(number)", (1, 1), returns::double, |call| {
-        unary(call, |x| (x > 0.0).then(|| x.log10()))
-    }),
-    Definition::new("sin", "sin(angle)", (1, 1), returns::double, |call| unary(call, |x| Some(x.sin()))),
-    Definition::new("cos", "cos(angle)", (1, 1), returns::double, |call| unary(call, |x| Some(x.cos()))),
-    Definition::new("tan", "tan(angle)", (1, 1), returns::double, |call| unary(call, |x| Some(x.tan()))),
-    Definition::new("cot", "cot(angle)", (1, 1), returns::double, |call| unary(call, |x| Some(1.0 / x.tan()))),
-    Definition::new("asin", "asin(number)", (1, 1), returns::double, |call| {
-        unary(call, |x| (x.abs() <= 1.0).then(|| x.asin()))
-    }),
-    Definition::new("acos", "acos(number)", (1, 1), returns::double, |call| {
-        unary(call, |x| (x.abs() <= 1.0).then(|| x.acos()))
-    }),
+    of_double!("log2", "log2(number)", |x| Some(natural(x)? / std::f64::consts::LN_2)),
+    of_double!("log10", "log10(number)", |x| (x > 0.0).then(|| x.log10())),
+    of_double!("sin", "sin(angle)", |x| Some(x.sin())),
+    of_double!("cos", "cos(angle)", |x| Some(x.cos())),
+    of_double!("tan", "tan(angle)", |x| Some(x.tan())),
+    of_double!("cot", "cot(angle)", |x| Some(1.0 / x.tan())),
+    of_double!("asin", "asin(number)", |x| (x.abs() <= 1.0).then(|| x.asin())),
+    of_double!("acos", "acos(number)", |x| (x.abs() <= 1.0).then(|| x.acos())),
     Definition::new("atan", "atan(number[, x])", (1, 2), returns::double, |call| match call.count() {
         1 => unary(call, |x| Some(x.atan())),
         _ => binary(call, f64::atan2),
     }),
     Definition::new("atan2", "atan2(y, x)", (2, 2), returns::double, |call| binary(call, f64::atan2)),
-    Definition::new("degrees", "degrees(angle)", (1, 1), returns::double, |call| {
-        unary(call, |x| Some(x * (180.0 / std::f64::consts::PI)))
-    }),
-    Definition::new("radians", "radians(angle)", (1, 1), returns::double, |call| {
-        unary(call, |x| Some(x * (std::f64::consts::PI / 180.0)))
-    }),
+    of_double!("degrees", "degrees(angle)", |x| Some(x * (180.0 / std::f64::consts::PI))),
+    of_double!("radians", "radians(angle)", |x| Some(x * (std::f64::consts::PI / 180.0))),
     Definition::new("pi", "pi()", (0, 0), returns::double, |_| Ok(Value::Double(std::f64::consts::PI))),
 ];
 
@@ -94,11 +104,48 @@ pub(crate) fn exact(call: &Call<'_>, decimal: Decimal) -> Outcome {
     }
 }
 
-fn abs(call: &Call<'_>) -> Outcome {
+/// A calculation for each kind of number.
+struct Change<E, D> {
+    of_decimal: E,
+    of_double: D,
+}
+
+trait OfDecimal: Fn(Decimal) -> Decimal {}
+impl<F: Fn(Decimal) -> Decimal> OfDecimal for F {}
+
+trait OfDouble: Fn(f64) -> f64 {}
+impl<F: Fn(f64) -> f64> OfDouble for F {}
+
+fn changed(call: &Call<'_>, change: Change<impl OfDecimal, impl OfDouble>) -> Outcome {
     match number(call, 0)? {
-        Number::Exact(decimal) => exact(call, decimal.abs()),
-        Number::Double(double) => Ok(Value::Double(double.abs())),
+        Number::Exact(decimal) => exact(call, (change.of_decimal)(decimal)),
+        Number::Double(double) => Ok(Value::Double((change.of_double)(double))),
     }
+}
+
+fn all_changed(batch: &Batch<'_>, change: Change<impl OfDecimal, impl OfDouble>) -> Option<ArrayRef> {
+    let returns = batch.constants.returns;
+    let mut numbers = Numbers::of(batch.only(0)?)?;
+    numbers.values = match &numbers.values {
+        Values::Double(doubles) => Values::Double(doubles.iter().copied().map(change.of_double).collect()),
+        exact => {
+            let scale = if let Type::Decimal(_, scale) = returns { scale } else { 0 };
+            Values::Exact(exact.map_exact(scale, change.of_decimal)?, scale)
+        }
+    };
+    numbers.into_column(returns)
+}
+
+fn abs(_: &Call<'_>) -> Result<Change<impl OfDecimal + use<>, impl OfDouble + use<>>, Stop> {
+    Ok(Change { of_decimal: Decimal::abs, of_double: f64::abs })
+}
+
+fn ceil(_: &Call<'_>) -> Result<Change<impl OfDecimal + use<>, impl OfDouble + use<>>, Stop> {
+    Ok(Change { of_decimal: Decimal::ceil, of_double: f64::ceil })
+}
+
+fn floor(_: &Call<'_>) -> Result<Change<impl OfDecimal + use<>, impl OfDouble + use<>>, Stop> {
+    Ok(Change { of_decimal: Decimal::floor, of_double: f64::floor })
 }
 
 fn sign(call: &Call<'_>) -> Outcome {
@@ -134,13 +181,6 @@ fn whole_number(args: &[Argument]) -> Type {
     }
 }
 
-fn whole(call: &Call<'_>, of_decimal: fn(Decimal) -> Decimal, of_double: fn(f64) -> f64) -> Outcome {
-    match number(call, 0)? {
-        Number::Exact(decimal) => exact(call, of_decimal(decimal)),
-        Number::Double(double) => Ok(Value::Double(of_double(double))),
-    }
-}
-
 fn rounded_number(args: &[Argument]) -> Type {
     rounded_type(args, 1)
 }
@@ -163,15 +203,16 @@ fn rounded_type(args: &[Argument], carry: u8) -> Type {
     Type::decimal(whole.saturating_add(carry), wanted)
 }
 
-fn rounded(call: &Call<'_>, cut: bool) -> Outcome {
+fn rounding(call: &Call<'_>, cut: bool) -> Result<Change<impl OfDecimal + use<>, impl OfDouble + use<>>, Stop> {
     let digits = if call.count() > 1 { call.int(1)? } else { 0 };
-    match number(call, 0)? {
-        Number::Exact(decimal) => exact(call, rounded_decimal(decimal, digits, cut)),
-        Number::Double(double) => Ok(Value::Double(rounded_double(double, digits, cut))),
-    }
+    Ok(Change {
+        of_decimal: move |decimal| rounded_decimal(decimal, digits, cut),
+        of_double: move |double| rounded_double(double, digits, cut),
+    })
 }
 
 /// Rounds to `digits` decimal places, or truncates if `cut` is set. Negative `digits` zero out integer digits.
+#[inline]
 pub(crate) fn rounded_decimal(decimal: Decimal, digits: i64, cut: bool) -> Decimal {
     if let Ok(digits) = u8::try_from(digits) {
         return match (digits < decimal.scale(), cut) {
@@ -191,9 +232,14 @@ pub(crate) fn rounded_decimal(decimal: Decimal, digits: i64, cut: bool) -> Decim
 }
 
 /// Rounds or truncates to `digits` decimal places. Ties round to even, as in the C library.
+#[inline]
 pub(crate) fn rounded_double(value: f64, digits: i64, cut: bool) -> f64 {
     let to_integer = |scaled: f64| if cut { scaled.trunc() } else { scaled.round_ties_even() };
-    let ten: f64 = format!("1e{}", digits.unsigned_abs().min(400)).parse().unwrap_or(f64::INFINITY);
+    let ten: f64 = match digits.unsigned_abs() {
+        // These powers are exact.
+        small @ ..=18 => 10_u64.pow(small as u32) as f64,
+        large => format!("1e{}", large.min(400)).parse().unwrap_or(f64::INFINITY),
+    };
     if digits < 0 {
         return if ten.is_infinite() { 0.0 } else { to_integer(value / ten) * ten };
     }

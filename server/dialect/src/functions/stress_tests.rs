@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 use tokio_util::sync::CancellationToken;
 
 use super::all::all;
-use super::definition::{Argument, Call, Memo};
+use super::definition::{Argument, Call};
 use crate::running::{Running, scope};
 use crate::types::Type;
 use crate::value::Value;
@@ -112,12 +112,7 @@ fn every_function_returns_soon_after_its_deadline() {
                     over.cancel();
                 });
                 let arguments: Vec<_> = args.iter().map(argument).collect();
-                let call = Call {
-                    name: definition.name,
-                    args: &args,
-                    returns: (definition.returns)(&arguments),
-                    memo: &Memo::default(),
-                };
+                let call = Call { name: definition.name, args: &args, returns: (definition.returns)(&arguments) };
                 drop(runtime.block_on(scope(Running::new(ended), async { (definition.eval)(&call) })));
                 let _ = back.send(());
             });

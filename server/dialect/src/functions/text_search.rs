@@ -4,12 +4,16 @@
 //! unlike MySQL, supports neither lookaround nor backreferences.
 
 use std::cmp::Ordering;
+use std::ops::Range;
+use std::sync::Arc;
 
+use arrow::array::{ArrayRef, StringArray};
 use memchr::memmem;
 use regex::{Captures, Regex};
 
 use crate::functions::definition::{ANY, Call, Definition, Outcome, Stop, some};
-use crate::functions::letters::{count, letters, made};
+use crate::functions::kernel::Batch;
+use crate::functions::letters::{count, is_binary, letters, made};
 use crate::functions::returns;
 use crate::running::is_over;
 use crate::value::{Number, Value};
@@ -20,7 +24,7 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("field", "field(value, value, …)", (2, ANY), returns::int, field),
     Definition::new("find_in_set", "find_in_set(text, list)", (2, 2), returns::int, find_in_set),
     Definition::new("strcmp", "strcmp(text, text)", (2, 2), returns::int, strcmp),
-    Definition::new("like", "text LIKE pattern ESCAPE escape", (2, 3), returns::bool, like),
+    Definition::new("like", "text LIKE pattern ESCAPE escape", (2, 3), returns::bool, like).with_kernel(likes),
     Definition::new("regexp_like", "regexp_like(text, pattern[, flags])", (2, 3), returns::bool, regexp_like),
     Definition::new(
         "regexp_instr",
@@ -129,8 +133,20 @@ fn strcmp(call: &Call<'_>) -> Outcome {
 /// Unless escaped, `%` matches any string and `_` matches any character.
 fn like(call: &Call<'_>) -> Outcome {
     let (text, pattern) = (letters(call, 0)?, letters(call, 1)?);
-    let escape = if call.count() > 2 { letters(call, 2)?.chars().next() } else { Some('\\') };
-    Ok(Value::bool(is_like(&text, &pattern, escape)))
+    Ok(Value::bool(is_like(&text, &pattern, escape(call)?)))
+}
+
+fn escape(call: &Call<'_>) -> Result<Option<char>, Stop> {
+    Ok(if call.count() > 2 { letters(call, 2)?.chars().next() } else { Some('\\') })
+}
+
+/// Arrow searches directly for a pattern that is plain text with `%` at its ends.
+fn likes(batch: &Batch<'_>) -> Option<ArrayRef> {
+    let (texts, pattern, escape) = (batch.texts(0)?, batch.constants.text(1).ok()?, escape(batch.constants).ok()?);
+    let has_escapes = escape.is_some_and(|escape| pattern.contains(escape));
+    let is_plain = !pattern.trim_matches('%').contains(['%', '_', '\\']) && !pattern.contains("%%");
+    (is_plain && !has_escapes && !is_binary(batch.constants)).then_some(())?;
+    Some(Arc::new(arrow::compute::like(&texts, &StringArray::new_scalar(pattern)).ok()?))
 }
 
 /// A token of a LIKE pattern.
@@ -243,27 +259,22 @@ fn search_start(call: &Call<'_>, text: &str, at: usize) -> Result<usize, Stop> {
 }
 
 /// Returns the byte range of the given 1-based occurrence.
-fn nth_match(regex: &Regex, text: &str, start: usize, occurrence: i64) -> Option<std::ops::Range<usize>> {
+fn nth_match(regex: &Regex, text: &str, start: usize, occurrence: i64) -> Option<Range<usize>> {
     let wanted = usize::try_from(occurrence.max(1)).ok()?;
-    all_matches(regex, text, start).nth(wanted - 1).map(|captures| captures.get_match().range())
+    all_matches(regex, text, start).nth(wanted - 1)
 }
 
 /// Iterates over matches at or after `start`. Anchors such as `^` still see the preceding text.
-fn all_matches<'r, 't>(
-    regex: &'r Regex,
-    text: &'t str,
-    start: usize,
-) -> impl Iterator<Item = Captures<'t>> + use<'r, 't> {
+fn all_matches(regex: &Regex, text: &str, start: usize) -> impl Iterator<Item = Range<usize>> {
     let mut next = Some(start);
     std::iter::from_fn(move || {
-        let captures = regex.captures_at(text, next.filter(|next| *next <= text.len())?)?;
-        let found = captures.get_match();
+        let found = regex.find_at(text, next.filter(|next| *next <= text.len())?)?;
         next = match found.is_empty() {
             false => Some(found.end()),
             // Advance by one character after an empty match, or it would match again.
             true => text.get(found.end()..)?.chars().next().map(|c| found.end() + c.len_utf8()),
         };
-        Some(captures)
+        Some(found.range())
     })
 }
 
@@ -292,13 +303,16 @@ fn regexp_replace(call: &Call<'_>) -> Outcome {
     let changed = with_regex(call, 5, |regex| {
         let mut changed = String::new();
         let mut copied = 0;
-        for (number, captures) in (1_i64..).zip(all_matches(regex, &text, start)) {
+        for (number, range) in (1_i64..).zip(all_matches(regex, &text, start)) {
             if occurrence > 0 && number != occurrence {
                 continue;
             }
-            let range = captures.get_match().range();
             changed.push_str(text.get(copied..range.start).unwrap_or_default());
-            push_replacement(&by, &captures, &mut changed)?;
+            // Finding the groups is much slower than finding the match.
+            match by.contains(['$', '\\']) {
+                true => push_replacement(&by, &some(regex.captures_at(&text, range.start))?, &mut changed)?,
+                false => changed.push_str(&by),
+            }
             call.allow(changed.len())?;
             copied = range.end;
             if number == occurrence {

@@ -3,39 +3,55 @@
 //! They do not read the clock, so `lower::dates` adds the date to a TIME. Arithmetic is in `time_arithmetic` and time
 //! zones are in `zone`.
 
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef};
+use arrow::datatypes::Date32Type;
 use chrono::{Datelike, NaiveDate, Timelike};
 
 use crate::functions::definition::{Argument, Call, Definition, Outcome, Stop, some};
-use crate::functions::interval::SECOND;
+use crate::functions::interval::{DAY, SECOND};
+use crate::functions::kernel::{Batch, Times};
 use crate::functions::time_format::joined;
 use crate::functions::{calendar, interval, returns, time_format};
 use crate::types::Type;
 use crate::value::{Clock, Decimal, TIME_MICROS_MAX, Value, is_timestamp};
 
+/// Defines a function that computes a number from a date.
+macro_rules! of_date {
+    ($name:literal, $of:expr) => {
+        Definition::new($name, concat!($name, "(date)"), (1, 1), returns::int, |call| int($of(call.date(0)?)))
+            .with_kernel(|batch| batch.times(0)?.map(|micros| i64::from($of(calendar::date_of_micros(micros)))))
+    };
+}
+
+/// Defines a function that computes a number from a TIME, or from the time of day.
+macro_rules! of_clock {
+    ($name:literal, $of:expr) => {
+        Definition::new($name, concat!($name, "(time)"), (1, 1), returns::int, |call| int($of(call.time(0)?.0)))
+            .with_kernel(|batch| batch.times(0)?.map(|micros| $of(Clock::clamped(micros.rem_euclid(DAY)))))
+    };
+}
+
 pub(crate) static FUNCTIONS: &[Definition] = &[
-    Definition::new("year", "year(date)", (1, 1), returns::int, |call| int(call.date(0)?.year())),
-    Definition::new("quarter", "quarter(date)", (1, 1), returns::int, |call| int(call.date(0)?.month0() / 3 + 1)),
-    Definition::new("month", "month(date)", (1, 1), returns::int, |call| int(call.date(0)?.month())),
-    Definition::new("day", "day(date)", (1, 1), returns::int, |call| int(call.date(0)?.day())),
-    Definition::new("dayofmonth", "dayofmonth(date)", (1, 1), returns::int, |call| int(call.date(0)?.day())),
-    Definition::new("dayofweek", "dayofweek(date)", (1, 1), returns::int, |call| {
-        int(call.date(0)?.weekday().number_from_sunday())
-    }),
-    Definition::new("dayofyear", "dayofyear(date)", (1, 1), returns::int, |call| int(call.date(0)?.ordinal())),
-    Definition::new("weekday", "weekday(date)", (1, 1), returns::int, |call| {
-        int(call.date(0)?.weekday().num_days_from_monday())
-    }),
+    of_date!("year", |date: NaiveDate| date.year()),
+    of_date!("quarter", |date: NaiveDate| date.month0() / 3 + 1),
+    of_date!("month", |date: NaiveDate| date.month()),
+    of_date!("day", |date: NaiveDate| date.day()),
+    of_date!("dayofmonth", |date: NaiveDate| date.day()),
+    of_date!("dayofweek", |date: NaiveDate| date.weekday().number_from_sunday()),
+    of_date!("dayofyear", |date: NaiveDate| date.ordinal()),
+    of_date!("weekday", |date: NaiveDate| date.weekday().num_days_from_monday()),
     Definition::new("week", "week(date[, mode])", (1, 2), returns::int, |call| {
         int(calendar::week(call.date(0)?, week_mode(call)).0)
     }),
-    Definition::new("weekofyear", "weekofyear(date)", (1, 1), returns::int, |call| {
-        int(calendar::week(call.date(0)?, 3).0)
-    }),
+    of_date!("weekofyear", |date| calendar::week(date, 3).0),
     Definition::new("yearweek", "yearweek(date[, mode])", (1, 2), returns::int, yearweek),
-    Definition::new("hour", "hour(time)", (1, 1), returns::int, |call| int(call.time(0)?.0.parts().0)),
-    Definition::new("minute", "minute(time)", (1, 1), returns::int, |call| int(call.time(0)?.0.parts().1)),
-    Definition::new("second", "second(time)", (1, 1), returns::int, |call| int(call.time(0)?.0.parts().2)),
-    Definition::new("microsecond", "microsecond(time)", (1, 1), returns::int, |call| int(call.time(0)?.0.parts().3)),
+    of_clock!("hour", |clock: Clock| clock.parts().0),
+    of_clock!("minute", |clock: Clock| clock.parts().1),
+    of_clock!("second", |clock: Clock| clock.parts().2),
+    of_clock!("microsecond", |clock: Clock| clock.parts().3),
     Definition::new("dayname", "dayname(date)", (1, 1), returns::text, |call| {
         Ok(Value::text(calendar::weekday_name(call.date(0)?)))
     }),
@@ -45,21 +61,21 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
     Definition::new("last_day", "last_day(date)", (1, 1), returns::date, |call| {
         Ok(Value::Date(some(calendar::last_day(call.date(0)?))?))
     }),
-    Definition::new("date", "date(time)", (1, 1), returns::date, |call| Ok(Value::Date(call.date(0)?))),
+    Definition::new("date", "date(time)", (1, 1), returns::date, |call| Ok(Value::Date(call.date(0)?)))
+        .with_kernel(dates),
     Definition::new("time", "time(time)", (1, 1), returns::time, |call| clock(call, call.time(0)?.0)),
     Definition::new("timestamp", "timestamp(date[, time])", (1, 2), timestamp_type, timestamp),
-    Definition::new("to_days", "to_days(date)", (1, 1), returns::int, |call| int(calendar::day_number(call.date(0)?))),
+    of_date!("to_days", calendar::day_number),
     Definition::new("from_days", "from_days(days)", (1, 1), returns::date, |call| {
         Ok(Value::Date(some(calendar::date_of_number(call.int(0)?))?))
     }),
     Definition::new("to_seconds", "to_seconds(time)", (1, 1), returns::int, to_seconds),
-    Definition::new("time_to_sec", "time_to_sec(time)", (1, 1), returns::int, |call| {
-        int(call.time(0)?.0.micros() / SECOND)
-    }),
+    of_clock!("time_to_sec", |clock: Clock| clock.micros() / SECOND),
     Definition::new("sec_to_time", "sec_to_time(seconds)", (1, 1), sec_to_time_type, sec_to_time),
     Definition::new("makedate", "makedate(year, day)", (2, 2), returns::date, makedate),
     Definition::new("maketime", "maketime(hours, minutes, seconds)", (3, 3), maketime_type, maketime),
-    Definition::new("date_format", "date_format(time, format)", (2, 2), returns::text, date_format),
+    Definition::new("date_format", "date_format(time, format)", (2, 2), returns::text, date_format)
+        .with_kernel(date_formats),
     Definition::new("time_format", "time_format(time, format)", (2, 2), returns::text, time_formatted),
     Definition::new("get_format", "get_format(DATE, standard)", (2, 2), returns::text, get_format),
     Definition::new("str_to_date", "str_to_date(text, format)", (2, 2), str_to_date_type, str_to_date),
@@ -67,6 +83,10 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
 
 fn int(number: impl Into<i64>) -> Outcome {
     Ok(Value::Int(number.into()))
+}
+
+fn dates(batch: &Batch<'_>) -> Option<ArrayRef> {
+    Some(Arc::new(batch.times(0)?.0.unary::<_, Date32Type>(|micros| micros.div_euclid(DAY) as i32)))
 }
 
 /// Returns a TIME with the precision of the declared return type.
@@ -161,22 +181,32 @@ fn maketime(call: &Call<'_>) -> Outcome {
 }
 
 fn date_format(call: &Call<'_>) -> Outcome {
-    let (time, format) = (call.datetime(0)?.0, call.text(1)?);
-    formatted(call, time.into(), &format)
+    formatted(call, call.datetime(0)?.0.into())
+}
+
+fn date_formats(batch: &Batch<'_>) -> Option<ArrayRef> {
+    let (Times(times), format) = (batch.times(0)?, format_of(batch.constants).ok()?);
+    batch.write_texts(times.nulls(), |row, out| {
+        some(time_format::push(calendar::time_of_micros(times.value(row)).into(), &format, out))
+    })
 }
 
 fn time_formatted(call: &Call<'_>) -> Outcome {
-    let (time, format) = (call.time(0)?.0, call.text(1)?);
-    formatted(call, time.into(), &format)
+    formatted(call, call.time(0)?.0.into())
 }
 
-fn formatted(call: &Call<'_>, moment: time_format::Moment, format: &str) -> Outcome {
+fn format_of<'a>(call: &Call<'a>) -> Result<Cow<'a, str>, Stop> {
+    let format = call.text(1)?;
     // The longest expansion of a specifier is `%W` to `Wednesday`.
     call.allow(format.len().saturating_mul(6))?;
-    if format.is_empty() {
-        return Err(Stop::Null);
-    }
-    Ok(Value::text(some(time_format::format(moment, format))?))
+    if format.is_empty() { Err(Stop::Null) } else { Ok(format) }
+}
+
+fn formatted(call: &Call<'_>, moment: time_format::Moment) -> Outcome {
+    let format = format_of(call)?;
+    let mut text = String::with_capacity(format.len() + 8);
+    some(time_format::push(moment, &format, &mut text))?;
+    Ok(Value::text(text))
 }
 
 /// Returns the format string for a standard such as `USA` or `EUR`, or NULL if the standard is unknown.

@@ -1,9 +1,11 @@
 //! Date and time arithmetic functions: addition, subtraction and extraction by unit.
 
+use arrow::array::ArrayRef;
 use chrono::{Datelike, NaiveDateTime, NaiveTime};
 
 use crate::functions::definition::{Argument, Call, Definition, Outcome, Stop, some};
-use crate::functions::interval::{Interval, SECOND, Unit};
+use crate::functions::interval::{DAY, Interval, SECOND, Unit};
+use crate::functions::kernel::{Batch, Times};
 use crate::functions::returns::{second_digits, unit_digits};
 use crate::functions::time::{clock, is_datetime};
 use crate::functions::{calendar, interval, returns};
@@ -17,24 +19,29 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
         (3, 3),
         |args| moved_type(args, [0, 1, 2]),
         |call| moved(call, [0, 1, 2], false),
-    ),
+    )
+    .with_kernel(|batch| all_moved(batch, [0, 1, 2], false)),
     Definition::new(
         "date_sub",
         "date_sub(time, INTERVAL count unit)",
         (3, 3),
         |args| moved_type(args, [0, 1, 2]),
         |call| moved(call, [0, 1, 2], true),
-    ),
+    )
+    .with_kernel(|batch| all_moved(batch, [0, 1, 2], true)),
     Definition::new(
         "timestampadd",
         "timestampadd(unit, count, time)",
         (3, 3),
         |args| moved_type(args, [2, 1, 0]),
         |call| moved(call, [2, 1, 0], false),
-    ),
-    Definition::new("timestampdiff", "timestampdiff(unit, from, to)", (3, 3), returns::int, timestampdiff),
+    )
+    .with_kernel(|batch| all_moved(batch, [2, 1, 0], false)),
+    Definition::new("timestampdiff", "timestampdiff(unit, from, to)", (3, 3), returns::int, timestampdiff)
+        .with_kernel(timestampdiffs),
     Definition::new("extract", "extract(unit FROM time)", (2, 2), returns::int, extract),
-    Definition::new("datediff", "datediff(date, date)", (2, 2), returns::int, datediff),
+    Definition::new("datediff", "datediff(date, date)", (2, 2), returns::int, datediff)
+        .with_kernel(|batch| batch.times(0)?.zip(&batch.times(1)?, |a, b| a.div_euclid(DAY) - b.div_euclid(DAY))),
     Definition::new("addtime", "addtime(time, time)", (2, 2), addtime_type, |call| addtime(call, 1)),
     Definition::new("subtime", "subtime(time, time)", (2, 2), addtime_type, |call| addtime(call, -1)),
     Definition::new("timediff", "timediff(time, time)", (2, 2), returns::time_of_all, timediff),
@@ -101,6 +108,18 @@ fn moved(call: &Call<'_>, at: [usize; 3], back: bool) -> Outcome {
     }
 }
 
+/// Moves times by a constant interval.
+fn all_moved(batch: &Batch<'_>, [time, count, unit_at]: [usize; 3], back: bool) -> Option<ArrayRef> {
+    let Times(times) = batch.times(time)?;
+    let interval = Interval::of(batch.constants.any(count), unit(batch.constants, unit_at).ok()?)?;
+    let interval = if back { interval.negated() } else { interval };
+    if let (0, Some(micros)) = (interval.months(), interval.micros()) {
+        return batch.datetimes(times.unary(|time| time.saturating_add(micros)));
+    }
+    let moved = |time| Some(interval.after(calendar::time_of_micros(time))?.and_utc().timestamp_micros());
+    batch.datetimes(times.unary_opt(moved))
+}
+
 /// Formats a DATETIME, including microseconds only if they are nonzero.
 fn shown(time: NaiveDateTime) -> String {
     datetime_text(time, if time.and_utc().timestamp_subsec_micros() == 0 { 0 } else { 6 })
@@ -109,6 +128,11 @@ fn shown(time: NaiveDateTime) -> String {
 fn timestampdiff(call: &Call<'_>) -> Outcome {
     let (unit, a, b) = (unit(call, 0)?, call.datetime(1)?.0, call.datetime(2)?.0);
     Ok(Value::Int(some(interval::difference(unit, a, b))?))
+}
+
+fn timestampdiffs(batch: &Batch<'_>) -> Option<ArrayRef> {
+    let Unit::Micros(length) = unit(batch.constants, 0).ok()? else { return None };
+    batch.times(1)?.zip(&batch.times(2)?, |from, to| (to - from) / length)
 }
 
 /// Returns the day of the month and the time of day. A duration is returned whole, with day 0.

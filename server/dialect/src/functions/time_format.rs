@@ -26,65 +26,83 @@ impl From<Clock> for Moment {
     }
 }
 
-/// Formats with MySQL's specifiers, which differ from `strftime`. Returns `None` if a specifier requires a date and
-/// there is none.
-pub(crate) fn format(moment: Moment, format: &str) -> Option<String> {
-    let mut out = String::with_capacity(format.len() + 8);
+/// Appends a value, formatted with MySQL's specifiers, which differ from `strftime`. Returns `None` if a specifier
+/// requires a date and there is none.
+pub(crate) fn push(moment: Moment, format: &str, out: &mut String) -> Option<()> {
     if moment.clock < Clock::ZERO {
         out.push('-');
     }
-    let mut letters = format.chars();
-    while let Some(c) = letters.next() {
-        match (c, letters.clone().next()) {
-            ('%', Some(letter)) => {
-                letters.next();
-                push_letter(moment, letter, &mut out)?;
-            }
-            (c, _) => out.push(c),
-        }
-    }
-    Some(out)
+    push_specifiers(moment, format, out)
 }
 
-fn push_letter(moment: Moment, letter: char, out: &mut String) -> Option<()> {
-    let (hours, minutes, seconds, micros) = moment.clock.parts();
-    let hour12 = (hours % 24 + 11) % 12 + 1;
-    let half = if hours % 24 < 12 { "AM" } else { "PM" };
-    let (year, month, day) = moment.date.map_or((0, 0, 0), |date| (date.year(), date.month(), date.day()));
-    out.push_str(&match letter {
-        'a' => weekday_name(moment.date?).get(..3)?.to_owned(),
-        'b' => month_name(moment.date?).get(..3)?.to_owned(),
-        'c' => month.to_string(),
-        'D' => format!("{day}{}", ordinal_suffix(day)),
-        'd' => format!("{day:02}"),
-        'e' => day.to_string(),
-        'f' => format!("{micros:06}"),
-        'H' => format!("{hours:02}"),
-        'h' | 'I' => format!("{hour12:02}"),
-        'i' => format!("{minutes:02}"),
-        'j' => format!("{:03}", moment.date?.ordinal()),
-        'k' => hours.to_string(),
-        'l' => hour12.to_string(),
-        'M' => month_name(moment.date?).to_owned(),
-        'm' => format!("{month:02}"),
-        'p' => half.to_owned(),
-        'r' => format!("{hour12:02}:{minutes:02}:{seconds:02} {half}"),
-        'S' | 's' => format!("{seconds:02}"),
-        'T' => format!("{hours:02}:{minutes:02}:{seconds:02}"),
-        'U' => format!("{:02}", week(moment.date?, 0).0),
-        'u' => format!("{:02}", week(moment.date?, 1).0),
-        'V' => format!("{:02}", week(moment.date?, 2).0),
-        'v' => format!("{:02}", week(moment.date?, 3).0),
-        'W' => weekday_name(moment.date?).to_owned(),
-        'w' => moment.date?.weekday().num_days_from_sunday().to_string(),
-        'X' => format!("{:04}", week(moment.date?, 2).1),
-        'x' => format!("{:04}", week(moment.date?, 3).1),
-        'Y' => format!("{year:04}"),
-        'y' => format!("{:02}", year.rem_euclid(100)),
-        // MySQL prints an unknown specifier literally.
-        other => other.to_string(),
-    });
+fn push_specifiers(moment: Moment, format: &str, out: &mut String) -> Option<()> {
+    let mut letters = format.chars();
+    while let Some(c) = letters.next() {
+        match c {
+            '%' => push_letter(moment, letters.next().unwrap_or('%'), out)?,
+            c => out.push(c),
+        }
+    }
     Some(())
+}
+
+#[inline]
+fn push_letter(moment: Moment, letter: char, out: &mut String) -> Option<()> {
+    let hours = || moment.clock.parts().0;
+    let hour12 = || (hours() % 24 + 11) % 12 + 1;
+    let year = || moment.date.map_or(0, |date| date.year());
+    let month = || moment.date.map_or(0, |date| date.month());
+    let day = || moment.date.map_or(0, |date| date.day());
+    match letter {
+        'a' => out.push_str(weekday_name(moment.date?).get(..3)?),
+        'b' => out.push_str(month_name(moment.date?).get(..3)?),
+        'c' => push_number(month(), 1, out),
+        'D' => {
+            push_number(day(), 1, out);
+            out.push_str(ordinal_suffix(day()));
+        }
+        'd' => push_number(day(), 2, out),
+        'e' => push_number(day(), 1, out),
+        'f' => push_number(moment.clock.parts().3, 6, out),
+        'H' => push_number(hours(), 2, out),
+        'h' | 'I' => push_number(hour12(), 2, out),
+        'i' => push_number(moment.clock.parts().1, 2, out),
+        'j' => push_number(moment.date?.ordinal(), 3, out),
+        'k' => push_number(hours(), 1, out),
+        'l' => push_number(hour12(), 1, out),
+        'M' => out.push_str(month_name(moment.date?)),
+        'm' => push_number(month(), 2, out),
+        'p' => out.push_str(if hours() % 24 < 12 { "AM" } else { "PM" }),
+        'r' => push_specifiers(moment, "%h:%i:%s %p", out)?,
+        'S' | 's' => push_number(moment.clock.parts().2, 2, out),
+        'T' => push_specifiers(moment, "%H:%i:%s", out)?,
+        'U' => push_number(week(moment.date?, 0).0, 2, out),
+        'u' => push_number(week(moment.date?, 1).0, 2, out),
+        'V' => push_number(week(moment.date?, 2).0, 2, out),
+        'v' => push_number(week(moment.date?, 3).0, 2, out),
+        'W' => out.push_str(weekday_name(moment.date?)),
+        'w' => push_number(moment.date?.weekday().num_days_from_sunday(), 1, out),
+        'X' => push_number(week(moment.date?, 2).1, 4, out),
+        'x' => push_number(week(moment.date?, 3).1, 4, out),
+        'Y' => push_number(year(), 4, out),
+        'y' => push_number(year().rem_euclid(100), 2, out),
+        // MySQL prints an unknown specifier literally.
+        other => out.push(other),
+    }
+    Some(())
+}
+
+/// Appends a number with at least `width` digits. The usual ones avoid `format!`, which is many times slower.
+#[inline(always)]
+fn push_number(number: impl Into<i64>, width: u32, out: &mut String) {
+    match number.into() {
+        number if (0..10_i64.pow(width)).contains(&number) => {
+            for place in (0..width).rev() {
+                out.push(char::from(b'0' + (number as u32 / 10_u32.pow(place) % 10) as u8));
+            }
+        }
+        number => out.push_str(&format!("{number:0width$}", width = width as usize)),
+    }
 }
 
 fn ordinal_suffix(day: u32) -> &'static str {

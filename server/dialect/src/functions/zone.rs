@@ -1,23 +1,28 @@
 //! Time zone functions. They read no settings: the session time zone is passed as an argument.
 
+use std::ops::Range;
 use std::str::FromStr;
 
-use arrow::datatypes::i256;
+use arrow::array::{ArrayRef, TimestampMicrosecondArray};
 use chrono::{DateTime, Datelike, Duration, LocalResult, NaiveDateTime, Offset, TimeZone, Timelike};
 use chrono_tz::{TZ_VARIANTS, Tz};
 use unum_proto::model::SqlSession;
 
-use crate::functions::calendar::YEAR_MAX;
+use crate::functions::calendar::{YEAR_MAX, time_of_micros};
 use crate::functions::definition::{Argument, Call, Definition, Outcome, Stop, some};
 use crate::functions::interval::{SECOND, micros_of};
+use crate::functions::kernel::Batch;
 use crate::functions::returns::{second_digits, unit_digits};
+use crate::numbers::{self, Numbers, Values};
 use crate::types::Type;
 use crate::value::{Decimal, Value, datetime_text, parse_instant};
 use crate::variables;
 
 pub(crate) static FUNCTIONS: &[Definition] = &[
-    Definition::new("unix_timestamp_in", "unix_timestamp(time)", (2, 2), unix_timestamp_type, unix_timestamp),
-    Definition::new("from_unixtime_in", "from_unixtime(seconds)", (2, 2), from_unixtime_type, from_unixtime),
+    Definition::new("unix_timestamp_in", "unix_timestamp(time)", (2, 2), unix_timestamp_type, unix_timestamp)
+        .with_kernel(unix_timestamps),
+    Definition::new("from_unixtime_in", "from_unixtime(seconds)", (2, 2), from_unixtime_type, from_unixtime)
+        .with_kernel(from_unixtimes),
     Definition::new("convert_tz", "convert_tz(time, from, to)", (3, 3), |args| datetime_type(args, 0), convert_tz),
     Definition::new(
         "to_session_zone",
@@ -28,7 +33,8 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
             let (zone, time) = (zone(call, 0)?, call.datetime(1)?.0);
             datetime(call, some(zone.local(time))?)
         },
-    ),
+    )
+    .with_kernel(|batch| batch.datetimes(shifted(batch, &batch.times(1)?.0, Zone::local)?)),
     Definition::new(
         "from_session_zone",
         "from_session_zone(zone, time)",
@@ -38,7 +44,8 @@ pub(crate) static FUNCTIONS: &[Definition] = &[
             let (zone, time) = (zone(call, 0)?, call.datetime(1)?.0);
             datetime(call, some(zone.utc(time))?)
         },
-    ),
+    )
+    .with_kernel(|batch| batch.datetimes(shifted(batch, &batch.times(1)?.0, Zone::utc)?)),
 ];
 
 /// Applies [`Zone::local_text`] to a string, which may be JSON. Other values are unchanged.
@@ -59,6 +66,7 @@ pub(crate) static LOCAL_TEXT: Definition = Definition::new(
 
 /// The largest Unix timestamp that MySQL 8.4 converts (in January 3001).
 const SECONDS_MAX: i64 = 32_536_771_199;
+const UNIX_MICROS: Range<i64> = 0..(SECONDS_MAX + 1) * SECOND;
 
 /// A time zone.
 #[derive(Debug, Clone, Copy)]
@@ -145,6 +153,23 @@ fn zone(call: &Call<'_>, at: usize) -> Result<Zone, Stop> {
     some(Zone::parse(&call.text(at)?))
 }
 
+/// Converts times between UTC and the zone in the first argument.
+fn shifted(
+    batch: &Batch<'_>,
+    times: &TimestampMicrosecondArray,
+    convert: impl Fn(Zone, NaiveDateTime) -> Option<NaiveDateTime>,
+) -> Option<TimestampMicrosecondArray> {
+    let zone = zone(batch.constants, 0).ok()?;
+    let converted = |micros| Some(convert(zone, time_of_micros(micros))?.and_utc().timestamp_micros());
+    Some(match zone {
+        Zone::Fixed(_) => {
+            let shift = converted(0)?;
+            times.unary(|micros| micros + shift)
+        }
+        Zone::Named(_) => times.unary_opt(converted),
+    })
+}
+
 fn datetime_type(args: &[Argument], at: usize) -> Type {
     Type::DateTime(second_digits(args.get(at)))
 }
@@ -166,14 +191,27 @@ fn unix_timestamp_type(args: &[Argument]) -> Type {
 }
 
 /// Returns 0 outside MySQL's timestamp range.
+fn unix_micros(micros: i64) -> i64 {
+    if UNIX_MICROS.contains(&micros) { micros } else { 0 }
+}
+
+fn unix_timestamps(batch: &Batch<'_>) -> Option<ArrayRef> {
+    let (_, micros, nulls) = shifted(batch, &batch.times(1)?.0, Zone::utc)?.into_parts();
+    let micros = micros.iter().map(|micros| unix_micros(*micros));
+    let values = match batch.constants.returns {
+        Type::Int => Values::Int(micros.map(|micros| micros / SECOND).collect()),
+        _ => Values::Exact(micros.map(i128::from).collect(), 6),
+    };
+    Numbers { values, nulls }.into_column(batch.constants.returns)
+}
+
 fn unix_timestamp(call: &Call<'_>) -> Outcome {
     let (time, _) = call.datetime(1)?;
     let has_offset = call.any(1).is_textual() && parse_instant(call.text(1)?.trim_matches('"')).is_some();
     let zone = if has_offset { Zone::Fixed(0) } else { zone(call, 0)? };
-    let micros = some(zone.utc(time))?.and_utc().timestamp_micros();
-    let micros = if (0..=SECONDS_MAX * SECOND + SECOND - 1).contains(&micros) { micros } else { 0 };
+    let micros = unix_micros(some(zone.utc(time))?.and_utc().timestamp_micros());
     Ok(match call.returns {
-        Type::Decimal(_, scale) => Value::Decimal(Decimal::new(i256::from_i128(micros.into()), 6).truncated(scale)),
+        Type::Decimal(_, scale) => Value::Decimal(Decimal::narrow(micros.into(), 6).truncated(scale)),
         _ => Value::Int(micros / SECOND),
     })
 }
@@ -195,6 +233,13 @@ fn from_unixtime(call: &Call<'_>) -> Outcome {
     }
     let utc = some(DateTime::from_timestamp_micros(micros))?.naive_utc();
     datetime(call, some(zone.local(utc))?)
+}
+
+fn from_unixtimes(batch: &Batch<'_>) -> Option<ArrayRef> {
+    let Numbers { values, nulls } = batch.numbers(1).filter(|seconds| seconds.values.scale() <= 6)?;
+    let in_range = |micros: &i128| i64::try_from(*micros).ok().filter(|micros| UNIX_MICROS.contains(micros));
+    let utc = TimestampMicrosecondArray::new(numbers::all(values.unscaled(6)?.iter().map(in_range))?, nulls);
+    batch.datetimes(shifted(batch, &utc, Zone::local)?)
 }
 
 /// Returns the time unchanged if it is outside the timestamp range in UTC.

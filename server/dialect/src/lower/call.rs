@@ -14,7 +14,7 @@ use super::types::{literal, null_of, type_of};
 use crate::arithmetic::Arithmetic;
 use crate::comparison::{GREATEST, LEAST};
 use crate::conversion::{
-    BIT_NOT, BITS, BYTES, CHARACTERS, DECIMAL, FINITE, FLOAT, JSON, NEGATE, SIGNED, TEMPORAL, UNSIGNED, YEAR,
+    BIT_NOT, BITS, BYTES, CHARACTERS, CONVERT, DECIMAL, FINITE, FLOAT, JSON, NEGATE, SIGNED, TEMPORAL, UNSIGNED, YEAR,
 };
 use crate::functions::definition::Argument;
 use crate::functions::zone::Zone;
@@ -125,6 +125,10 @@ impl Lowering {
             // AVG also counts these values.
             Operator::Summand if known[0].data_type == Type::Double => {
                 Ok(non_finite::skipped_by("sum", args.remove(0)))
+            }
+            // Arrow's cast checks each value for overflow, which takes longer than the sum.
+            Operator::Summand if matches!(known[0].data_type, Type::Int | Type::UInt) => {
+                Evaluated::call(&CONVERT, returns, args)
             }
             Operator::Summand | Operator::Double | Operator::Text => convert(args.remove(0), returns, schema),
             Operator::Total => match returns {

@@ -25,11 +25,38 @@ pub struct Decimal {
     scale: u8,
 }
 
+/// The powers of 10 that fit in an `i256`.
+static POWERS: [i256; 77] = {
+    let mut powers = [i256::ONE; 77];
+    let mut exponent = 1;
+    while exponent < powers.len() {
+        powers[exponent] = powers[exponent - 1].wrapping_mul(i256::from_i128(10));
+        exponent += 1;
+    }
+    powers
+};
+
 /// 10 to the power of `exponent`. The result must fit in an `i256`.
+#[inline]
 fn power(exponent: u8) -> i256 {
-    match exponent {
-        0..=38 => i256::from_i128(10_i128.pow(u32::from(exponent))),
-        _ => i256::from_i128(10).wrapping_pow(u32::from(exponent)),
+    POWERS.get(usize::from(exponent)).copied().unwrap_or_else(|| POWERS[1].wrapping_pow(exponent.into()))
+}
+
+/// The value, if it fits in 64 bits.
+#[inline]
+fn short(value: i256) -> Option<i64> {
+    i64::try_from(value.to_i128()?).ok()
+}
+
+/// The truncated quotient and the remainder. Nearly all operands fit a much faster 64-bit division.
+#[inline(always)]
+fn div_rem(over: i256, under: i256) -> (i256, i256) {
+    match (short(over), short(under)) {
+        (Some(over), Some(under @ 1..)) => (i256::from(over / under), i256::from(over % under)),
+        _ => {
+            let quotient = over.wrapping_div(under);
+            (quotient, over.wrapping_sub(quotient.wrapping_mul(under)))
+        }
     }
 }
 
@@ -40,6 +67,11 @@ impl Decimal {
     /// `unscaled` divided by 10 to the power of `scale`.
     pub const fn new(unscaled: i256, scale: u8) -> Self {
         Self { unscaled, scale }
+    }
+
+    /// Like [`Self::new`], for digits that fit in 128 bits.
+    pub const fn narrow(unscaled: i128, scale: u8) -> Self {
+        Self { unscaled: i256::from_i128(unscaled), scale }
     }
 
     /// The digits without the point.
@@ -61,8 +93,11 @@ impl Decimal {
 
     /// The number of digits, excluding leading zeros.
     pub fn digits(self) -> u8 {
-        let text = self.unscaled.to_string();
-        u8::try_from(text.trim_start_matches('-').len()).unwrap_or(u8::MAX)
+        let exponent = match short(self.unscaled) {
+            Some(short) => short.unsigned_abs().checked_ilog10(),
+            None => self.unscaled.checked_abs().unwrap_or(i256::MAX).checked_ilog10(),
+        };
+        exponent.map_or(1, |exponent| exponent as u8 + 1)
     }
 
     /// Parses a number with an optional exponent. Returns `None` if it is invalid or too long.
@@ -121,11 +156,19 @@ impl Decimal {
     }
 
     /// The nearest double.
+    #[inline]
     pub fn to_f64(self) -> f64 {
-        self.to_string().parse().unwrap_or(f64::NAN)
+        const EXACT_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
+        match (short(self.unscaled), short(power(self.scale))) {
+            (Some(whole), Some(1)) => whole as f64,
+            // Both operands are exact doubles, so the quotient is correctly rounded.
+            (Some(over), Some(under)) if over.unsigned_abs() <= EXACT_MAX => over as f64 / under as f64,
+            _ => self.to_string().parse().unwrap_or(f64::NAN),
+        }
     }
 
     /// Changes the scale, rounding ties away from zero. Returns `None` on overflow.
+    #[inline(always)]
     pub fn rescaled(self, scale: u8) -> Option<Self> {
         match scale.cmp(&self.scale) {
             Ordering::Equal => Some(self),
@@ -138,11 +181,12 @@ impl Decimal {
     }
 
     /// Truncates toward zero to at most `scale` fractional digits.
+    #[inline]
     pub fn truncated(self, scale: u8) -> Self {
         if scale >= self.scale {
             return self;
         }
-        let unscaled = self.unscaled.wrapping_div(power(self.scale - scale));
+        let (unscaled, _) = div_rem(self.unscaled, power(self.scale - scale));
         Self { unscaled, scale }
     }
 
@@ -172,11 +216,11 @@ impl Decimal {
     }
 
     /// Rounds toward negative infinity.
+    #[inline]
     pub fn floor(self) -> Self {
-        let whole = self.truncated(0);
-        let cut = whole.unscaled.wrapping_mul(power(self.scale)) != self.unscaled;
-        let less = if cut && self.is_negative() { i256::ONE } else { i256::ZERO };
-        Self { unscaled: whole.unscaled.wrapping_sub(less), scale: 0 }
+        let (whole, rest) = div_rem(self.unscaled, power(self.scale));
+        let less = if rest.is_negative() { i256::ONE } else { i256::ZERO };
+        Self { unscaled: whole.wrapping_sub(less), scale: 0 }
     }
 
     /// Rounds toward positive infinity.
@@ -215,19 +259,19 @@ impl Decimal {
             Ok(shift) => over = over.checked_mul(power(shift))?,
             Err(_) => under = under.checked_mul(power(u8::try_from(-shift).ok()?))?,
         }
-        (under != i256::ZERO).then(|| Self { unscaled: over.wrapping_div(under), scale })?.bounded()
+        (under != i256::ZERO).then(|| Self { unscaled: div_rem(over, under).0, scale })?.bounded()
     }
 
     /// Integer division. Returns `None` on division by zero.
     pub fn div_integer(self, other: Self) -> Option<i256> {
         let (a, b, _) = self.aligned(other)?;
-        (b != i256::ZERO).then(|| a.wrapping_div(b))
+        (b != i256::ZERO).then(|| div_rem(a, b).0)
     }
 
     /// The remainder, with the sign of the dividend. Returns `None` on division by zero.
     pub fn rem(self, other: Self) -> Option<Self> {
         let (a, b, scale) = self.aligned(other)?;
-        (b != i256::ZERO).then(|| Self { unscaled: a.wrapping_rem(b), scale })
+        (b != i256::ZERO).then(|| Self { unscaled: div_rem(a, b).1, scale })
     }
 }
 
@@ -239,8 +283,9 @@ pub(crate) fn quotient_digits(over: u8, under: u8) -> u8 {
 }
 
 /// Divides, rounding ties away from zero.
+#[inline]
 fn divided(over: i256, under: i256) -> i256 {
-    let (quotient, rest) = (over.wrapping_div(under), over.wrapping_rem(under));
+    let (quotient, rest) = div_rem(over, under);
     // Doubling cannot overflow: `|rest| < |under| <= 2^255 / 2` for every decimal of 65 digits.
     let twice = rest.wrapping_abs().wrapping_add(rest.wrapping_abs());
     if twice < under.wrapping_abs() {
@@ -290,7 +335,8 @@ impl Ord for Decimal {
 
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let digits = self.unscaled.to_string();
+        // Formatting an `i256` allocates a big integer.
+        let digits = self.unscaled.to_i128().map_or_else(|| self.unscaled.to_string(), |narrow| narrow.to_string());
         let (sign, digits) = digits.strip_prefix('-').map_or(("", digits.as_str()), |rest| ("-", rest));
         let scale = usize::from(self.scale);
         match scale {

@@ -62,6 +62,9 @@ pub(crate) fn number_of(text: &str) -> Number {
 
 /// Parses a leading integer, and warns if it is not the whole string.
 fn parse_integer(text: &str) -> i128 {
+    if let Ok(plain) = text.parse::<i64>() {
+        return plain.into();
+    }
     let (number, is_all) = leading_number(text);
     let whole = leading_integer(text);
     let is_whole = matches!(number, Number::Exact(decimal) if decimal.scale() == 0);
@@ -87,6 +90,11 @@ impl<'a> Value<'a> {
         matches!(self, Self::Null)
     }
 
+    /// Whether it is a binary string.
+    pub fn is_binary(&self) -> bool {
+        matches!(self, Self::Bytes(_))
+    }
+
     /// Whether it is text, or bytes, or the text of JSON.
     pub fn is_textual(&self) -> bool {
         matches!(self, Self::Text(_) | Self::Bytes(_) | Self::Json(_))
@@ -99,7 +107,15 @@ impl<'a> Value<'a> {
     }
 
     /// Converts to text. Returns `None` for NULL.
+    #[inline]
     pub fn to_text(&self) -> Option<Cow<'_, str>> {
+        match self {
+            Self::Text(text) => Some(Cow::Borrowed(text)),
+            other => other.formatted(),
+        }
+    }
+
+    fn formatted(&self) -> Option<Cow<'_, str>> {
         Some(match self {
             Self::Null => return None,
             Self::Int(value) => Cow::Owned(value.to_string()),
@@ -146,10 +162,12 @@ impl<'a> Value<'a> {
     }
 
     /// Converts to a double. Returns `None` for NULL.
+    #[inline]
     pub fn to_f64(&self) -> Option<f64> {
         match self {
             Self::Int(value) => Some(*value as f64),
             Self::UInt(value) => Some(*value as f64),
+            Self::Double(value) => Some(*value),
             // Restore the sign of `-0`, which is lost when the text is parsed as a decimal.
             Self::Text(text) if text.trim_start().starts_with("-0") => {
                 self.to_number().map(|number| match number.is_zero() {
@@ -203,6 +221,7 @@ impl<'a> Value<'a> {
     }
 
     /// Converts to a BIGINT, saturating on overflow. Returns `None` for NULL.
+    #[inline]
     pub fn to_i64(&self) -> Option<i64> {
         match self {
             Self::Int(value) => Some(*value),
@@ -226,11 +245,16 @@ impl<'a> Value<'a> {
     }
 
     /// Converts to a boolean: nonzero is true. Returns `None` for NULL.
+    #[inline]
     pub fn to_bool(&self) -> Option<bool> {
-        self.to_number().map(|number| !number.is_zero())
+        match self {
+            Self::Int(value) => Some(*value != 0),
+            other => other.to_number().map(|number| !number.is_zero()),
+        }
     }
 
     /// Converts to a DATETIME and its fractional-second precision. Returns `None` for NULL or invalid input.
+    #[inline]
     pub fn to_datetime(&self) -> Option<(NaiveDateTime, u8)> {
         match self {
             Self::Null => None,

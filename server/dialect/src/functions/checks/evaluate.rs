@@ -1,7 +1,7 @@
 //! Reads a call with literals as arguments and evaluates it.
 
 use crate::functions::all::find;
-use crate::functions::definition::{Argument, Call, Memo, Stop};
+use crate::functions::definition::{Argument, Call, Stop};
 use crate::types::Type;
 use crate::value::{Decimal, Value, parse_datetime, parse_time};
 
@@ -115,7 +115,7 @@ impl Reader<'_> {
         assert!((definition.least..=definition.most).contains(&arguments.len()), "arguments of {word}");
         let returns = (definition.returns)(&arguments);
         let values: Vec<Value<'static>> = arguments.into_iter().map(|arg| arg.constant.unwrap()).collect();
-        let call = Call { name: word, args: &values, returns, memo: &Memo::default() };
+        let call = Call { name: word, args: &values, returns };
         match (definition.eval)(&call) {
             Ok(value) => {
                 assert!(fits(&value, returns), "{word} returned {value:?}, expected {returns:?}");

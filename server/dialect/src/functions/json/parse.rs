@@ -3,8 +3,10 @@
 //! It is used instead of `serde_json` so that errors match MySQL's and number precision does not depend on the
 //! `serde_json` features that other crates enable.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use crate::functions::json::path::Step;
 use crate::functions::json::value::{Json, Key};
 
 /// Maximum nesting depth, as in MySQL. It also bounds stack use.
@@ -22,18 +24,25 @@ pub struct Fault {
 impl Json {
     /// Parses a document. For duplicate keys, the last value wins.
     pub fn parse(text: &str) -> Result<Self, Fault> {
-        let mut reader = Reader { text, at: 0 };
-        reader.skip_space();
-        if reader.at == text.len() {
-            return Err(reader.fault("The document is empty."));
-        }
-        let value = reader.value(0)?;
-        reader.skip_space();
-        match reader.at == text.len() {
-            true => Ok(value),
-            false => Err(reader.fault("The document root must not be followed by other values.")),
-        }
+        Reader::document(text, |reader| reader.value(0))
     }
+}
+
+/// Validates a document without building it, and returns the text of the value at `keys`, which are all [`Step::Key`].
+pub(super) fn find<'a>(text: &'a str, keys: &[Step]) -> Result<Option<&'a str>, Fault> {
+    Reader::document(text, |reader| reader.find(0, Some(keys)))
+}
+
+/// The content of a JSON string that has no escapes.
+#[inline]
+pub(super) fn plain_string(json: &str) -> Option<&str> {
+    json.strip_prefix('"')?.strip_suffix('"').filter(|inner| inner.bytes().all(is_plain))
+}
+
+/// Whether a byte stands for itself in a JSON string.
+#[inline]
+fn is_plain(byte: u8) -> bool {
+    !matches!(byte, b'"' | b'\\' | ..0x20)
 }
 
 /// The input and the current byte offset.
@@ -43,6 +52,21 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    #[inline]
+    fn document<T>(text: &'a str, read: impl FnOnce(&mut Self) -> Result<T, Fault>) -> Result<T, Fault> {
+        let mut reader = Reader { text, at: 0 };
+        reader.skip_space();
+        if reader.at == text.len() {
+            return Err(reader.fault("The document is empty."));
+        }
+        let value = read(&mut reader)?;
+        reader.skip_space();
+        match reader.at == text.len() {
+            true => Ok(value),
+            false => Err(reader.fault("The document root must not be followed by other values.")),
+        }
+    }
+
     fn fault(&self, what: &'static str) -> Fault {
         Fault { what, at: self.at }
     }
@@ -61,8 +85,9 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline(always)]
     fn takes(&mut self, what: &str) -> bool {
-        let found = self.rest().starts_with(what);
+        let found = self.text.as_bytes().get(self.at..).is_some_and(|rest| rest.starts_with(what.as_bytes()));
         if found {
             self.at += what.len();
         }
@@ -70,13 +95,21 @@ impl<'a> Reader<'a> {
     }
 
     fn value(&mut self, depth: usize) -> Result<Json, Fault> {
-        if depth >= DEPTH_MAX && matches!(self.peek(), Some(b'{' | b'[')) {
-            return Err(self.fault("The JSON document exceeds the maximum depth."));
-        }
         match self.peek() {
-            Some(b'{') => self.object(depth),
-            Some(b'[') => self.array(depth),
-            Some(b'"') => Ok(Json::Text(self.string()?)),
+            Some(b'{') => {
+                let mut members = BTreeMap::new();
+                self.members(depth, |reader, key| {
+                    members.insert(Key(key.into_owned()), reader.value(depth + 1)?);
+                    Ok(())
+                })?;
+                Ok(Json::Object(members))
+            }
+            Some(b'[') => {
+                let mut items = Vec::new();
+                self.items(depth, |reader| reader.value(depth + 1).map(|item| items.push(item)))?;
+                Ok(Json::Array(items))
+            }
+            Some(b'"') => Ok(Json::Text(self.string()?.into_owned())),
             Some(b'-' | b'0'..=b'9') => self.number(),
             _ if self.takes("null") => Ok(Json::Null),
             _ if self.takes("true") => Ok(Json::Bool(true)),
@@ -85,19 +118,49 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn array(&mut self, depth: usize) -> Result<Json, Fault> {
+    /// Skips a value, and returns the text of its part at `keys`, if they are given.
+    fn find(&mut self, depth: usize, keys: Option<&[Step]>) -> Result<Option<&'a str>, Fault> {
+        let (start, mut found) = (self.at, None);
+        match self.peek() {
+            Some(b'{') => self.members(depth, |reader, key| {
+                match keys {
+                    Some([Step::Key(wanted), rest @ ..]) if wanted.0 == key => {
+                        found = reader.find(depth + 1, Some(rest))?;
+                    }
+                    _ => drop(reader.find(depth + 1, None)?),
+                }
+                Ok(())
+            })?,
+            Some(b'[') => self.items(depth, |reader| reader.find(depth + 1, None).map(drop))?,
+            Some(b'"') => drop(self.string()?),
+            _ => drop(self.value(depth)?),
+        }
+        Ok(if matches!(keys, Some([])) { self.text.get(start..self.at) } else { found })
+    }
+
+    /// Skips the bracket that opens an array or object.
+    fn open(&mut self, depth: usize) -> Result<(), Fault> {
+        if depth >= DEPTH_MAX {
+            return Err(self.fault("The JSON document exceeds the maximum depth."));
+        }
         self.at += 1;
-        let mut items = Vec::new();
         self.skip_space();
+        Ok(())
+    }
+
+    /// Reads an array. `item` must consume each element.
+    #[inline]
+    fn items(&mut self, depth: usize, mut item: impl FnMut(&mut Self) -> Result<(), Fault>) -> Result<(), Fault> {
+        self.open(depth)?;
         if self.takes("]") {
-            return Ok(Json::Array(items));
+            return Ok(());
         }
         loop {
             self.skip_space();
-            items.push(self.value(depth + 1)?);
+            item(self)?;
             self.skip_space();
             if self.takes("]") {
-                return Ok(Json::Array(items));
+                return Ok(());
             }
             if !self.takes(",") {
                 return Err(self.fault("Missing a comma or ']' after an array element."));
@@ -105,12 +168,16 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn object(&mut self, depth: usize) -> Result<Json, Fault> {
-        self.at += 1;
-        let mut members = BTreeMap::new();
-        self.skip_space();
+    /// Reads an object. `member` gets each key, and must consume its value.
+    #[inline]
+    fn members(
+        &mut self,
+        depth: usize,
+        mut member: impl FnMut(&mut Self, Cow<'a, str>) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        self.open(depth)?;
         if self.takes("}") {
-            return Ok(Json::Object(members));
+            return Ok(());
         }
         loop {
             self.skip_space();
@@ -123,10 +190,10 @@ impl<'a> Reader<'a> {
                 return Err(self.fault("Missing a colon after a name of object member."));
             }
             self.skip_space();
-            members.insert(Key(key), self.value(depth + 1)?);
+            member(self, key)?;
             self.skip_space();
             if self.takes("}") {
-                return Ok(Json::Object(members));
+                return Ok(());
             }
             if !self.takes(",") {
                 return Err(self.fault("Missing a comma or '}' after an object member."));
@@ -178,9 +245,18 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn string(&mut self) -> Result<String, Fault> {
+    #[inline(always)]
+    fn string(&mut self) -> Result<Cow<'a, str>, Fault> {
         self.at += 1;
-        let mut out = String::new();
+        let start = self.at;
+        while self.peek().is_some_and(is_plain) {
+            self.at += 1;
+        }
+        let plain = &self.text[start..self.at];
+        if self.takes("\"") { Ok(Cow::Borrowed(plain)) } else { self.rest_of_string(plain.to_owned()).map(Cow::Owned) }
+    }
+
+    fn rest_of_string(&mut self, mut out: String) -> Result<String, Fault> {
         loop {
             let Some(c) = self.rest().chars().next() else {
                 return Err(self.fault("Missing a closing quotation mark in string."));

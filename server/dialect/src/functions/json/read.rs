@@ -1,15 +1,26 @@
 //! Functions that inspect JSON: extraction, size, type, and conversion of scalars to SQL values.
 
+use std::borrow::Cow;
+
+use arrow::array::ArrayRef;
+
 use crate::functions::definition::{ANY, Call, Definition, Outcome, RESULT_BYTES_MAX, Stop, some};
 use crate::functions::json::args::{document, path, shown, single_path};
+use crate::functions::json::parse::{find, plain_string};
+use crate::functions::json::path::Step;
 use crate::functions::json::value::Json;
+use crate::functions::kernel::Batch;
 use crate::functions::letters::count;
 use crate::functions::returns;
 use crate::value::Value;
 
 pub(super) static FUNCTIONS: &[Definition] = &[
-    Definition::new("json_extract", "json_extract(document, path, …)", (2, ANY), returns::json, extract),
-    Definition::new("json_unquote", "json_unquote(json)", (1, 1), returns::text, unquote),
+    Definition::new("json_extract", "json_extract(document, path, …)", (2, ANY), returns::json, extract)
+        .with_kernel(|batch| at_keys(batch, canonical)),
+    Definition::new("json_unquote", "json_unquote(json)", (1, 1), returns::text, |call| {
+        Ok(Value::text(unquoted(&call.text(0)?)?.into_owned()))
+    })
+    .with_kernel(|batch| batch.map_texts(|text, out| unquoted(text).map(|plain| out.push_str(&plain)))),
     Definition::new("json_valid", "json_valid(text)", (1, 1), returns::bool, valid),
     Definition::new("json_length", "json_length(document[, path])", (1, 2), returns::int, length),
     Definition::new("json_keys", "json_keys(document[, path])", (1, 2), returns::json, keys),
@@ -19,7 +30,8 @@ pub(super) static FUNCTIONS: &[Definition] = &[
     Definition::new("json_depth", "json_depth(document)", (1, 1), returns::int, |call| {
         count(document(call, 0)?.depth())
     }),
-    Definition::new("json_value", "json_value(document, path)", (2, 2), returns::text, value),
+    Definition::new("json_value", "json_value(document, path)", (2, 2), returns::text, value)
+        .with_kernel(|batch| at_keys(batch, scalar_value)),
     Definition::new("json_pretty", "json_pretty(document)", (1, 1), returns::text, pretty),
     Definition::new("json_scalar_text", "json_scalar_text(json)", (1, 1), returns::text, scalar_text),
 ];
@@ -37,15 +49,46 @@ fn extract(call: &Call<'_>) -> Outcome {
     }
 }
 
+/// Evaluates a function of the value at a constant path of keys. Only that value is built, and only if `of` needs it.
+#[inline]
+fn at_keys(batch: &Batch<'_>, of: impl Fn(&str) -> Result<Cow<'_, str>, Stop>) -> Option<ArrayRef> {
+    let keys = path(batch.constants, 1).ok().filter(|_| batch.constants.count() == 2)?.steps;
+    keys.iter().all(|step| matches!(step, Step::Key(_))).then_some(())?;
+    batch.map_texts(|document, out| {
+        out.push_str(&of(some(find(document, &keys).ok().flatten())?)?);
+        Ok(())
+    })
+}
+
+fn parsed(json: &str) -> Result<Json, Stop> {
+    some(Json::parse(json).ok())
+}
+
+/// Reformats valid JSON as MySQL shows it.
+#[inline]
+fn canonical(json: &str) -> Result<Cow<'_, str>, Stop> {
+    let is_integer = || json != "-0" && json.parse::<i64>().is_ok();
+    Ok(if plain_string(json).is_some() || is_integer() { json.into() } else { parsed(json)?.to_string().into() })
+}
+
 /// Unquotes a JSON string. Other input is returned unchanged.
-fn unquote(call: &Call<'_>) -> Outcome {
-    let text = call.text(0)?;
-    if text.len() < 2 || !text.starts_with('"') || !text.ends_with('"') {
-        return Ok(Value::text(text.into_owned()));
+#[inline]
+fn unquoted(text: &str) -> Result<Cow<'_, str>, Stop> {
+    if let Some(plain) = plain_string(text) {
+        return Ok(plain.into());
     }
-    match document(call, 0)? {
-        Json::Text(plain) => Ok(Value::text(plain)),
-        _ => Ok(Value::text(text.into_owned())),
+    if text.len() < 2 || !text.starts_with('"') || !text.ends_with('"') {
+        return Ok(text.into());
+    }
+    Ok(if let Json::Text(plain) = parsed(text)? { plain.into() } else { text.into() })
+}
+
+/// The result of `JSON_VALUE` for the valid JSON that it has found.
+fn scalar_value(json: &str) -> Result<Cow<'_, str>, Stop> {
+    match json.as_bytes() {
+        b"null" => Err(Stop::Null),
+        [b'"', ..] => unquoted(json),
+        _ => canonical(json),
     }
 }
 

@@ -2,13 +2,14 @@
 //!
 //! As in MySQL, integer and decimal arithmetic is exact, overflow is an error, and division by zero returns NULL.
 
+mod vectorized;
+
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, Float64Array, Int64Array};
-use arrow::compute::cast;
-use arrow::datatypes::{DataType, Field, FieldRef, Float64Type, Int64Type};
+use arrow::array::ArrayRef;
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{
@@ -20,6 +21,7 @@ use super::comparison::compare;
 use super::evaluation::{Arguments, folded, invoked};
 use super::functions::bits;
 use super::functions::definition::{Outcome, Stop, some};
+use super::numbers::Numbers;
 use super::operator::Binary;
 use super::types::Type;
 use super::value::{DIGITS_MAX, Decimal, Number, Value, quotient_digits};
@@ -35,10 +37,14 @@ pub(super) struct Arithmetic {
 }
 
 impl Arithmetic {
+    pub(super) fn new(steps: Vec<(Binary, Type)>) -> Self {
+        Self { steps, signature: Signature::user_defined(Volatility::Immutable) }
+    }
+
     /// Builds a call that applies `steps` to `first`, with `rest` as right operands. Folds it if all operands are
     /// constant.
     pub(super) fn call(first: Expr, steps: Vec<(Binary, Type)>, rest: Vec<Expr>) -> Result<Expr> {
-        let function = Self { steps, signature: Signature::user_defined(Volatility::Immutable) };
+        let function = Self::new(steps);
         let args: Vec<Expr> = std::iter::once(first).chain(rest).collect();
         // An error is raised when the call runs, which a condition may prevent.
         if let Ok(Some(value)) = folded(&args, |known| function.evaluate(known, 1)) {
@@ -63,13 +69,21 @@ impl Arithmetic {
     }
 
     fn evaluate(&self, args: &[ColumnarValue], rows: usize) -> Result<ArrayRef> {
-        if let Some(column) = self.of_doubles(args, rows)? {
-            return Ok(column);
-        }
-        if let Some(column) = self.of_integers(args, rows)? {
-            return Ok(column);
-        }
         let arguments = Arguments::new(args)?;
+        self.by_columns(&arguments, rows).map_or_else(|| self.by_rows(&arguments, rows), Ok)
+    }
+
+    pub(super) fn by_columns(&self, arguments: &Arguments, rows: usize) -> Option<ArrayRef> {
+        arguments.suit_kernels().then_some(())?;
+        let operand = |at: usize| Numbers::of(&arguments.repeated(at, rows)?);
+        let mut left = operand(0)?;
+        for (at, (op, data_type)) in (1..).zip(&self.steps) {
+            left = vectorized::apply(*op, &left, &operand(at)?, *data_type)?;
+        }
+        left.into_column(self.returns())
+    }
+
+    pub(super) fn by_rows(&self, arguments: &Arguments, rows: usize) -> Result<ArrayRef> {
         let columns = arguments.columns()?;
         let mut made = Builder::new(self.returns(), rows);
         for row in 0..rows {
@@ -87,61 +101,6 @@ impl Arithmetic {
             made.push(&left, "an expression")?;
         }
         made.finish()
-    }
-
-    /// Vectorized fast path for `+`, `-` and `*` when every step returns a double. It leaves results that are not
-    /// finite to the row-by-row path.
-    fn of_doubles(&self, args: &[ColumnarValue], rows: usize) -> Result<Option<ArrayRef>> {
-        use Binary::{Add, Multiply, Subtract};
-        let plain = |(op, made): &(Binary, Type)| *made == Type::Double && matches!(op, Add | Subtract | Multiply);
-        let number = |arg: &ColumnarValue| matches!(arg.data_type(), DataType::Float64 | DataType::Int64);
-        if !self.steps.iter().all(plain) || !args.iter().all(number) {
-            return Ok(None);
-        }
-        let doubles = |arg: &ColumnarValue| cast(&arg.to_array(rows)?, &DataType::Float64).map_err(Into::into);
-        let arrays = args.iter().map(doubles).collect::<Result<Vec<_>>>()?;
-        let mut left: Float64Array = arrays[0].as_primitive::<Float64Type>().clone();
-        for ((op, _), right) in self.steps.iter().zip(&arrays[1..]) {
-            let right = right.as_primitive::<Float64Type>();
-            let combine = |a: f64, b: f64| match op {
-                Add => a + b,
-                Subtract => a - b,
-                // Adding 0.0 normalizes negative zero.
-                _ => a * b + 0.0,
-            };
-            left = arrow::compute::binary(&left, right, combine)?;
-        }
-        if left.iter().flatten().any(|value| !value.is_finite()) {
-            return Ok(None);
-        }
-        Ok(Some(Arc::new(left)))
-    }
-
-    /// Vectorized fast path for BIGINT. Returns `None` on overflow, so that the row-by-row path reports the operands.
-    fn of_integers(&self, args: &[ColumnarValue], rows: usize) -> Result<Option<ArrayRef>> {
-        use Binary::{Add, Multiply, Subtract};
-        let plain = |(op, made): &(Binary, Type)| *made == Type::Int && matches!(op, Add | Subtract | Multiply);
-        if !self.steps.iter().all(plain) || !args.iter().all(|arg| arg.data_type() == DataType::Int64) {
-            return Ok(None);
-        }
-        let arrays = args.iter().map(|arg| arg.to_array(rows)).collect::<Result<Vec<_>>>()?;
-        let mut left: Int64Array = arrays[0].as_primitive::<Int64Type>().clone();
-        for ((op, _), right) in self.steps.iter().zip(&arrays[1..]) {
-            let right = right.as_primitive::<Int64Type>();
-            let combine = |a: i64, b: i64| {
-                let made = match op {
-                    Add => a.checked_add(b),
-                    Subtract => a.checked_sub(b),
-                    _ => a.checked_mul(b),
-                };
-                made.ok_or_else(|| arrow::error::ArrowError::ArithmeticOverflow(String::new()))
-            };
-            match arrow::compute::try_binary(&left, right, combine) {
-                Ok(made) => left = made,
-                Err(_) => return Ok(None),
-            }
-        }
-        Ok(Some(Arc::new(left)))
     }
 }
 
