@@ -4,6 +4,7 @@ mod answers;
 mod diagnostics;
 mod exhaustion;
 mod large_results;
+mod large_tables;
 mod mysql_answers;
 mod operator_tables;
 mod queries;

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use async_task::{Builder, FallibleTask, Runnable};
@@ -39,6 +39,17 @@ const END_POLL: Duration = Duration::from_millis(10);
 
 /// The nice value of long tasks: a tenth of a normal thread's share of a contended core.
 pub(crate) const LONG_NICE: i32 = 10;
+
+/// The number of cores that the process may use.
+pub fn cores() -> usize {
+    static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    *CORES
+}
+
+/// The time for which some tasks have run, which decides their lane. Clones share it, so that splitting a job into many
+/// tasks does not raise its priority.
+#[derive(Debug, Clone, Default)]
+pub struct TimeUsed(Arc<AtomicU64>);
 
 /// The size of each lane of a pool.
 #[derive(Debug, Clone, Copy)]
@@ -189,8 +200,12 @@ impl<J: Clone + Send + Sync + 'static> ThreadPool<J> {
 
     /// Starts a task.
     pub fn spawn(&self, job: J, task: impl Future<Output = ()> + Send + 'static) -> Job<J> {
-        let closed = self.0.closed.clone();
-        let had_us = Arc::new(AtomicU64::new(0));
+        self.spawn_part(job, TimeUsed::default(), task)
+    }
+
+    /// Starts one of several tasks that share `used`.
+    pub fn spawn_part(&self, job: J, used: TimeUsed, task: impl Future<Output = ()> + Send + 'static) -> Job<J> {
+        let (closed, TimeUsed(had_us)) = (self.0.closed.clone(), used);
         let task = measured(Box::pin(closed.run_until_cancelled_owned(task)), Arc::clone(&had_us));
         let task = AssertUnwindSafe(task).catch_unwind();
         let inner = Arc::clone(&self.0);
@@ -440,6 +455,21 @@ mod tests {
         let before = turns.load(Ordering::Relaxed);
         assert_eq!(crew.spawn(1, async {}).ended().await, Ended::Done);
         assert!(turns.load(Ordering::Relaxed) - before <= 3, "the new task waited for all busy tasks");
+    }
+
+    #[tokio::test]
+    async fn parts_of_a_long_job_have_low_priority() {
+        let crew = ThreadPool::new("test", SIZE).unwrap();
+        let nice = async |used: &TimeUsed| {
+            let (sender, nice) = tokio::sync::oneshot::channel();
+            let own = || rustix::process::getpriority_process(own_thread_id().and_then(Pid::from_raw)).unwrap();
+            let _job = crew.spawn_part((), used.clone(), async move { sender.send(own()).unwrap() });
+            nice.await.unwrap()
+        };
+        let (long, normal) = (TimeUsed::default(), nice(&TimeUsed::default()).await);
+        crew.spawn_part((), long.clone(), async { std::thread::sleep(SHORT) }).ended().await;
+        assert_eq!(nice(&long).await, LONG_NICE.max(normal));
+        assert_eq!(nice(&TimeUsed::default()).await, normal);
     }
 
     #[tokio::test]

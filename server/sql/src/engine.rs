@@ -23,6 +23,7 @@ use unum_proto::stored::change::Kind;
 
 use crate::exec::execution::{Execution, ResultHead};
 use crate::exec::memory::{QueryMemory, memory_of};
+use crate::exec::parallel;
 use crate::plan::text_cache::TextCache;
 use crate::plan::{Found, Plan, PlanCache, Planner, plan, text_cache, view_changes};
 use crate::prepared::{CachedRead, Prepared, Read};
@@ -295,7 +296,7 @@ impl Engine {
         let values = plan.values(&kept_under.fingerprint).unwrap_or_default();
         let runnable = plan.bound(&view, &values)?;
         self.plans.put(kept_under, Arc::clone(&plan));
-        self.run(&view, (&plan, &values), runnable, tasks_of(&session, &plan))
+        self.run(&view, (&plan, &values), runnable, self.planner.tasks(memory, &plan))
     }
 
     /// Runs a plan that is not cached, in the session that made it.
@@ -318,6 +319,7 @@ impl Engine {
     ) -> Result<Execution, Error> {
         tracking::record(view, plan, &runnable);
         let memory = memory_of(&tasks)?;
+        let runnable = parallel::split(runnable, &tasks)?;
         let stream =
             datafusion::physical_plan::execute_stream(runnable, tasks).map_err(|error| memory.explain(error))?;
         Ok(Execution::stream(plan, ResultHead::new(plan, view, values), self.limits(&view.session), stream, memory))

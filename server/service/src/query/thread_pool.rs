@@ -6,7 +6,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use unum_common::thread_pool::{Job, RunningTask, Size, ThreadPool};
+use unum_common::thread_pool::{Job, RunningTask, Size, ThreadPool, cores};
 use unum_sql::running::Start;
 
 use crate::query_registry::{HELD_MAX, QueryHandle};
@@ -15,7 +15,7 @@ use crate::query_registry::{HELD_MAX, QueryHandle};
 /// Unused stack costs no memory.
 const STACK_BYTES: usize = 128 * 1024 * 1024;
 
-/// The read pool. Short and long queries each get as many threads as a typical replica has cores. A blocked thread is
+/// The read pool. Short and long queries each get at least this many threads, or one per core. A blocked thread is
 /// replaced, whether or not its query has ended.
 const READS: Size = Size { threads: 2, threads_max: 8 * HELD_MAX, stack_bytes: STACK_BYTES };
 
@@ -49,7 +49,7 @@ impl Threads {
     /// If a thread cannot be spawned.
     pub fn new() -> std::io::Result<Self> {
         Ok(Self {
-            reads: ThreadPool::new("unum-query", READS)?,
+            reads: ThreadPool::new("unum-query", Size { threads: cores().max(READS.threads), ..READS })?,
             rules: ThreadPool::new("unum-rule", RULES)?,
             commands: ThreadPool::new("unum-command", COMMANDS)?,
         })
@@ -74,9 +74,10 @@ pub(super) fn spawn(
     query: Arc<QueryHandle>,
     task: impl Future<Output = ()> + Send + 'static,
 ) -> Running {
+    let used = query.time_used.clone();
     match query.cpu.get().cloned() {
-        Some(meter) => threads.spawn(query, meter.measure_task(Box::pin(task))),
-        None => threads.spawn(query, task),
+        Some(meter) => threads.spawn_part(query, used, meter.measure_task(Box::pin(task))),
+        None => threads.spawn_part(query, used, task),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use unum_common::thread_pool::TimeUsed;
 use unum_proto::model::{Principal, QueryId};
 use unum_sql::{CachedLookup, Digest, Prepared, QueryMemory, SharedMemory, StatementText};
 
@@ -67,6 +68,8 @@ pub(crate) struct QueryHandle {
     pub end: EndSignal,
     /// Set before the query starts, if its CPU time is needed.
     pub cpu: OnceLock<CpuMeter>,
+    /// Shared by all of its tasks.
+    pub time_used: TimeUsed,
     pub(super) request: Request,
     pub(super) started: Instant,
     /// Whether there was capacity for a read when the query arrived.
@@ -102,6 +105,7 @@ impl QueryHandle {
             rule_bytes_max: None,
             end,
             cpu: OnceLock::new(),
+            time_used: TimeUsed::default(),
             request,
             started: Instant::now(),
             may_read,

@@ -3,4 +3,5 @@
 pub(crate) mod batches;
 pub(crate) mod execution;
 pub(crate) mod memory;
+pub(crate) mod parallel;
 pub(crate) mod shared_memory;

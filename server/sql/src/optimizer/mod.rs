@@ -3,4 +3,5 @@
 
 pub mod cooperative_joins;
 pub(crate) mod guards;
+pub(crate) mod rank_bounds;
 pub(crate) mod workarounds;

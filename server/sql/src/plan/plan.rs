@@ -151,11 +151,22 @@ pub(crate) fn calls(plan: &LogicalPlan, volatility: Volatility) -> Result<bool> 
     Ok(is_found)
 }
 
+/// Whether an operator itself calls a function such as `RAND()`, or reads an outer row.
+pub(crate) fn is_volatile(operator: &dyn ExecutionPlan) -> Result<bool> {
+    let mut is_found = false;
+    operator.apply_expressions(&mut |expr| {
+        is_found |= expr.exists(|part| Ok(part.is_volatile_node()))?;
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(is_found)
+}
+
 /// Operators that [`ExecutionPlan::reset_state`] can copy while the plan is in use. Others share results with their
-/// copies (scalar subqueries) or do not support reuse (recursive queries).
-const REUSABLE: [&str; 23] = [
+/// copies (a subquery's index) or do not support reuse (recursive queries).
+const REUSABLE: [&str; 26] = [
     "TableScan",
     "AggregateExec",
+    "ApplyExec",
     "BoundedWindowAggExec",
     "CoalesceBatchesExec",
     "CoalescePartitionsExec",
@@ -165,9 +176,11 @@ const REUSABLE: [&str; 23] = [
     "FilterExec",
     "GlobalLimitExec",
     "HashJoinExec",
+    "InOrderExec",
     "JsonTableExec",
     "LocalLimitExec",
     "NestedLoopJoinExec",
+    "PartitionedTopKExec",
     "PlaceholderRowExec",
     "ProjectionExec",
     "SilentExec",

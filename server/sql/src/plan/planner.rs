@@ -28,11 +28,13 @@ use super::resolve::{analyzed, named};
 use super::views::Expansion;
 use super::{apply, errors, json_table, local_times, omitted, origins, parameterize, views, widened};
 use crate::Error;
+use crate::exec::batches::BATCH_ROWS;
 use crate::exec::memory::QueryMemory;
 use crate::opaque::Opaque;
 use crate::optimizer::cooperative_joins;
 use crate::optimizer::cooperative_joins::CooperativeJoins;
 use crate::optimizer::guards::{KeepProjectionsAboveFilters, PushDownSafeFilters};
+use crate::optimizer::rank_bounds::BoundRanks;
 use crate::optimizer::workarounds::aggregate_constraints::MaskAggregateConstraints;
 use crate::optimizer::workarounds::filter_projection::SplitFilterProjection;
 use crate::optimizer::workarounds::missing_sort::AddMissingSort;
@@ -55,14 +57,14 @@ pub(crate) struct Planner {
 }
 
 impl Planner {
-    /// Creates a planner with MySQL's functions. Each query runs on one thread.
+    /// Creates a planner with MySQL's functions. Its plans are for one thread.
     pub(crate) fn new() -> Self {
         let mut config = SessionConfig::new()
             .with_default_catalog_and_schema(CATALOG, DEFAULT_SCHEMA)
             .with_create_default_catalog_and_schema(false)
             // DataFusion's `information_schema` would shadow Unum's.
             .with_information_schema(false)
-            // Queries are small and numerous, so parallelize across queries, not within one.
+            // Most queries are small. `exec::parallel` splits the large ones when they start.
             .with_target_partitions(1)
             .with_collect_statistics(false);
         // A dynamic filter would leak into the next execution of a cached plan. Each kind has its own switch.
@@ -73,6 +75,9 @@ impl Planner {
         optimizer.enable_aggregate_dynamic_filter_pushdown = false;
         // This optimization allocates its table for the whole LIMIT in advance, outside the query's memory.
         optimizer.enable_topk_aggregation = false;
+        optimizer.enable_window_topn = true;
+        // A part of a split aggregate passes its rows on if so many of them have mostly distinct keys.
+        config.options_mut().execution.skip_partial_aggregation_probe_rows_threshold = BATCH_ROWS;
         // This check fails when DataFusion's own logical and physical plans disagree on nullability.
         config.options_mut().execution.skip_physical_aggregate_schema_check = true;
         let parser = &mut config.options_mut().sql_parser;
@@ -262,7 +267,7 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
         if rule.name() == filter_projection::BEFORE {
             rules.extend(workaround("filter_projection", Arc::new(SplitFilterProjection)));
         }
-        rules.push(rule);
+        rules.push(if rule.name() == BoundRanks.name() { Arc::new(BoundRanks) } else { rule });
     }
     let check = rules.pop();
     rules.extend(workaround("missing_sort", Arc::new(AddMissingSort)));

@@ -26,6 +26,7 @@ pub mod lookup;
 pub mod mysql_user;
 pub(crate) mod overdue;
 pub mod parameter;
+mod parts;
 pub(crate) mod past;
 mod predicate;
 pub mod provider;

@@ -30,11 +30,13 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use futures::{Stream, TryStreamExt, stream};
 use unum_catalog::access::AUDIT_TABLE;
 use unum_catalog::tables::columnar;
+use unum_catalog::tables::columnar::chunks::ChunkView;
 use unum_catalog::tables::columnar::{Rows, chunks};
 use unum_catalog::{NodeStatus, State, Table};
 use unum_dialect::lower::BOOLEAN_COLUMN;
 use unum_proto::model::TableName;
 
+use super::parts::{self, Part};
 use super::predicate::{equalities, string_literal};
 use super::read_context::{ReadContext, SHOWN_AS, Source, select_columns};
 use super::system_scan::SystemScan;
@@ -200,6 +202,7 @@ impl TableProvider for ViewTable {
             limit,
             rows: self.rows,
             view: self.pinned.clone(),
+            parts: None,
             properties: Arc::new(properties),
         }))
     }
@@ -236,6 +239,8 @@ pub struct TableScan {
     pub(super) limit: Option<usize>,
     rows: Option<usize>,
     pub(super) view: Option<Arc<ReadContext>>,
+    /// The chunks of each partition, if there are several.
+    parts: Option<Arc<[Part]>>,
     properties: Arc<PlanProperties>,
 }
 
@@ -250,11 +255,23 @@ impl TableScan {
         Ok(Arc::new(Self { predicate, view: Some(Arc::clone(self.view.as_ref().unwrap_or(view))), ..self.clone() }))
     }
 
+    /// Divides a bound scan into partitions, if it reads many of a pushed table's current rows.
+    pub(crate) fn in_parts(&self) -> Option<Self> {
+        let view = self.view.as_ref().filter(|_| self.limit.is_none())?;
+        let source = view.source(self.name.schema, &self.name.table).filter(|source| view.sampled(source).is_none())?;
+        let Source::Cluster(table) = source else { return None };
+        let texts = self.required_strings();
+        let parts = parts::of(&view.state, table, |chunk| may_match(chunk, &texts))?;
+        let properties =
+            PlanProperties::clone(&self.properties).with_partitioning(Partitioning::UnknownPartitioning(parts.len()));
+        Some(Self { parts: Some(parts.into()), properties: Arc::new(properties), ..self.clone() })
+    }
+
     /// Reads candidate rows, to which the caller still has to apply the predicate.
-    fn read(&self, view: &ReadContext, source: &Source<'_>) -> Result<Batches> {
+    fn read(&self, view: &ReadContext, source: &Source<'_>, part: Option<&Part>) -> Result<Batches> {
         let all = match source {
             Source::Local(table) => columnar::local_batch(table, &view.own),
-            Source::Cluster(table) => return Ok(self.read_cluster(&view.state, table)),
+            Source::Cluster(table) => return Ok(self.read_cluster(&view.state, table, part)),
             Source::Target(target) => {
                 let columns = self.read.iter().map(|position| target.column(*position)).collect();
                 return Ok(Box::new(std::iter::once(self.batch(columns, target.len()))));
@@ -288,20 +305,21 @@ impl TableScan {
         Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), limited))
     }
 
-    fn read_cluster(&self, state: &Arc<State>, table: &Table) -> Batches {
+    fn read_cluster(&self, state: &Arc<State>, table: &Table, part: Option<&Part>) -> Batches {
         let (texts, rows) = (self.required_strings(), self.name.rows);
-        if texts.is_empty() {
+        if texts.is_empty() && part.is_none() {
             let whole = self.read.iter().map(|position| chunks::whole_column(state, table, *position, rows));
             if let Some(columns) = whole.collect::<Option<Vec<_>>>() {
                 return Box::new(std::iter::once(self.batch(columns, chunks::rows(state, table, rows))));
             }
         }
         let scan = self.clone();
-        let batches = chunks::map_chunks(Arc::clone(state), table.clone(), move |chunk| {
-            let may_match = texts.iter().all(|(position, text)| chunk.may_have(*position, text));
-            may_match.then(|| scan.batch(chunk.selected_columns(&scan.read, rows), chunk.count(rows)))
-        });
-        Box::new(batches.flatten())
+        let batches =
+            chunks::map_chunks(Arc::clone(state), table.clone(), part.map(|part| part.first.clone()), move |chunk| {
+                may_match(&chunk, &texts)
+                    .then(|| scan.batch(chunk.selected_columns(&scan.read, rows), chunk.count(rows)))
+            });
+        Box::new(batches.take(part.map_or(usize::MAX, |part| part.chunks)).flatten())
     }
 
     fn batch(&self, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
@@ -342,6 +360,11 @@ impl TableScan {
             _ => Some(filter_record_batch(&result, &fulfilled)?),
         })
     }
+}
+
+/// Whether a chunk may have rows with these strings, by column position.
+fn may_match(chunk: &ChunkView<'_>, texts: &[(usize, String)]) -> bool {
+    texts.iter().all(|(position, text)| chunk.may_have(*position, text))
 }
 
 /// The number of rows per slice, if a cached batch is large and its rows are wide.
@@ -412,7 +435,7 @@ impl ExecutionPlan for TableScan {
         Ok(Arc::new(Statistics { num_rows: rows, ..Statistics::new_unknown(&self.schema) }))
     }
 
-    fn execute(&self, _: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let Some(view) = &self.view else {
             return internal_err!(
                 "the scan of {}.{} is not bound to a catalog view",
@@ -452,7 +475,7 @@ impl ExecutionPlan for TableScan {
             let slices = slices(batch, wide_rows.unwrap_or(most).min(most));
             Ok(slices.map(|slice| Ok((slice, wide_rows.is_some()))).collect())
         };
-        let batches = self.read(view, &source)?;
+        let batches = self.read(view, &source, self.parts.as_ref().map(|parts| &parts[partition]))?;
         let slices = batches.flat_map(move |batch| batch.and_then(sliced).unwrap_or_else(|error| vec![Err(error)]));
         let (scan, mut memory) = (self.clone(), account.reservation());
         let mut judge = move |(slice, is_wide): (RecordBatch, bool)| match scan.filter_and_project(&slice)? {

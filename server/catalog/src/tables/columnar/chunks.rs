@@ -253,14 +253,15 @@ pub fn chunks<'a>(state: &'a State, table: &'a Table) -> impl Iterator<Item = Ch
     table.columnar.by_first.iter().map(move |(first, chunk)| ChunkView { state, table, first, chunk })
 }
 
-/// Returns an iterator that lazily applies `map` to each chunk. The iterator owns the state and the table instead of
-/// borrowing them.
+/// Returns an iterator that lazily applies `map` to each chunk, from the one that starts at `first`. The iterator owns the
+/// state and the table instead of borrowing them.
 pub fn map_chunks<T>(
     state: Arc<State>,
     table: Table,
+    first: Option<NodeKey>,
     mut map: impl FnMut(ChunkView<'_>) -> T,
 ) -> impl Iterator<Item = T> {
-    let mut start = Bound::Unbounded;
+    let mut start = first.map_or(Bound::Unbounded, Bound::Included);
     std::iter::from_fn(move || {
         let (first, chunk) = table.columnar.by_first.range::<_, NodeKey>((start.clone(), Bound::Unbounded)).next()?;
         start = Bound::Excluded(first.clone());
@@ -274,6 +275,11 @@ pub fn count(table: &Table) -> usize {
 }
 
 impl<'a> ChunkView<'a> {
+    /// The lower bound of the chunk's nodes.
+    pub fn first(&self) -> &'a NodeKey {
+        self.first
+    }
+
     fn nodes_covered(&self) -> impl Iterator<Item = (&'a NodeKey, &'a Snapshot)> + use<'a> {
         let from = self.table.snapshots.range::<_, NodeKey>(self.first..).take(self.chunk.nodes);
         from.map(|(node, snapshot)| (node, snapshot.value()))

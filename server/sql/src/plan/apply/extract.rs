@@ -315,7 +315,7 @@ fn is_joinable(subquery: &Subquery) -> bool {
             LogicalPlan::SubqueryAlias(alias) => plan = &alias.input,
             LogicalPlan::Filter(filter) => {
                 let equal = |condition: &Expr| match condition {
-                    Expr::BinaryExpr(binary) if binary.op == Operator::Eq => {
+                    Expr::BinaryExpr(binary) if binary.op == Operator::Eq && has_outer_reference(condition) => {
                         let column = |expr: &Expr| matches!(expr, Expr::Column(_) | Expr::OuterReferenceColumn(..));
                         column(&binary.left) && column(&binary.right)
                     }

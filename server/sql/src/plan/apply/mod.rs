@@ -9,9 +9,11 @@
 mod deferred;
 mod exec;
 mod extract;
+mod index;
 mod node;
 mod outer;
 mod outer_join;
+mod runner;
 mod slots;
 
 use std::fmt;

@@ -100,6 +100,11 @@ impl UserDefinedLogicalNodeCore for Apply {
         self.subqueries.iter().filter_map(value).chain(asked).collect()
     }
 
+    fn necessary_children_exprs(&self, output_columns: &[usize]) -> Option<Vec<Vec<usize>>> {
+        let passed_on = self.input.schema().fields().len();
+        Some(vec![output_columns.iter().copied().filter(|column| *column < passed_on).collect()])
+    }
+
     fn fmt_for_explain(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Apply: {} subqueries for each row", self.subqueries.len())
     }

@@ -1,5 +1,6 @@
 //! Replaces the outer column references of a correlated subquery with parameter slots.
 
+use std::any::Any;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, LogicalPlan, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Subquery, Volatility,
 };
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 
 use super::node::Apply;
 use super::slots::Slots;
@@ -23,6 +25,12 @@ struct OuterValue {
     name: String,
     data_type: DataType,
     signature: Signature,
+}
+
+/// Whether an expression is a column of an outer row.
+pub(super) fn is_outer_value(expr: &Arc<dyn PhysicalExpr>) -> bool {
+    expr.downcast_ref::<ScalarFunctionExpr>()
+        .is_some_and(|call| (call.fun().inner().as_ref() as &dyn Any).is::<OuterValue>())
 }
 
 impl ScalarUDFImpl for OuterValue {

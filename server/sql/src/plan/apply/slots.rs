@@ -1,13 +1,15 @@
 //! Parameter slots that pass the current outer row's values to a correlated subquery.
 
+use std::sync::Arc;
+
 use datafusion::common::{Column, ScalarValue};
 use parking_lot::Mutex;
+use unum_dialect::running;
 
-/// The outer columns that a subquery references, and their values in the current outer row.
+/// The outer columns that a subquery references.
 #[derive(Debug, Default)]
 pub(super) struct Slots {
     columns: Mutex<Vec<Column>>,
-    values: Mutex<Vec<ScalarValue>>,
 }
 
 impl Slots {
@@ -28,13 +30,17 @@ impl Slots {
         }
     }
 
-    /// Binds the values of the current outer row.
-    pub(super) fn set(&self, values: Vec<ScalarValue>) {
-        *self.values.lock() = values;
+    /// Awaits `run` with the values of an outer row in the slots.
+    pub(super) async fn filled<T>(&self, values: Arc<[ScalarValue]>, run: impl Future<Output = T>) -> T {
+        running::with_outer_row(self.id(), values, run).await
     }
 
     /// Returns the value in a slot, or `None` if no row is bound.
     pub(super) fn get(&self, slot: usize) -> Option<ScalarValue> {
-        self.values.lock().get(slot).cloned()
+        running::outer_value(self.id(), slot)
+    }
+
+    fn id(&self) -> usize {
+        std::ptr::from_ref(self).addr()
     }
 }

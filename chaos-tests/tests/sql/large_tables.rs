@@ -1,0 +1,142 @@
+//! The plans that only large tables get: split aggregates, bounded ranks and indexed subqueries.
+//!
+//! Each expected result is computed here from the same rows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use unum_chaos_tests::counter::publisher;
+use unum_chaos_tests::harness::assert_fails;
+use unum_chaos_tests::harness::cluster::Cluster;
+use unum_chaos_tests::harness::query::texts;
+use unum_client::{Client, DataType, Table, Value};
+
+const NODES: i64 = 16;
+const ROWS_PER_NODE: i64 = 7000;
+
+struct Request {
+    node: String,
+    /// Distinct in all rows.
+    id: i64,
+    route: i64,
+    size: Option<i64>,
+}
+
+fn requests() -> Vec<Request> {
+    let request = |id: i64| Request {
+        node: format!("n{:02}", id / ROWS_PER_NODE),
+        id,
+        route: id * id / 1000 % 37,
+        size: (id % 11 > 0).then_some(id * 7919 % 10_007),
+    };
+    (0..NODES * ROWS_PER_NODE).map(request).collect()
+}
+
+async fn start(all: &[Request]) -> anyhow::Result<(Cluster, Client)> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?.with_timeout(Duration::from_secs(120));
+    let columns = ["id", "route", "size"].map(|name| (name, DataType::Int64, ""));
+    for rows in all.chunk_by(|a, b| a.node == b.node) {
+        let table = rows.iter().fold(Table::new("requests", &columns)?, |table, row| {
+            table.row([row.id.into(), row.route.into(), row.size.map_or(Value::Null, Value::from)])
+        });
+        let refused = publisher(&client, &rows[0].node).push(vec![table.snapshot()]).await?.refused;
+        assert!(refused.is_empty(), "{refused:?}");
+    }
+    Ok((cluster, client))
+}
+
+fn grouped<K: Ord>(all: &[Request], key: impl Fn(&Request) -> K) -> BTreeMap<K, Vec<&Request>> {
+    let mut groups = BTreeMap::<K, Vec<_>>::new();
+    all.iter().for_each(|row| groups.entry(key(row)).or_default().push(row));
+    groups
+}
+
+fn sizes<'a>(rows: &'a [&Request]) -> impl Iterator<Item = i64> + Clone + 'a {
+    rows.iter().filter_map(|row| row.size)
+}
+
+async fn assert_count(client: &Client, from: &str, expected: usize) -> anyhow::Result<()> {
+    let sql = format!("SELECT CONCAT(COUNT(*)) FROM {from}");
+    assert_eq!(texts(client, &sql).await?, [expected.to_string()], "{sql}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn split_aggregates_give_the_results_of_one_thread() -> anyhow::Result<()> {
+    let all = requests();
+    let (_cluster, client) = start(&all).await?;
+
+    let mut routes: Vec<_> = grouped(&all, |row| row.route).into_values().collect();
+    // Without ORDER BY, groups come in the order of their first rows.
+    routes.sort_by_key(|rows| rows[0].id);
+    let summary = |rows: &Vec<&Request>| {
+        let (sum, max) = (sizes(rows).sum::<i64>(), sizes(rows).max().unwrap());
+        format!("{} {} {} {sum} {max}", rows[0].route, rows.len(), sizes(rows).count())
+    };
+    let sql = "SELECT CONCAT_WS(' ', route, COUNT(*), COUNT(size), SUM(size), MAX(size)) FROM cluster_requests GROUP BY route";
+    // The second run uses the cached plan.
+    for _ in 0..2 {
+        assert_eq!(texts(&client, sql).await?, routes.iter().map(summary).collect::<Vec<_>>());
+    }
+
+    let large = all.iter().filter(|row| row.size > Some(9000)).count();
+    assert_count(&client, "cluster_requests WHERE size > 9000", large).await?;
+    assert_count(&client, "cluster_requests WHERE size < 0", 0).await?;
+    assert_count(&client, "(SELECT id FROM cluster_requests LIMIT 100000) t", 100_000).await?;
+    assert_count(&client, "(SELECT 1 FROM cluster_requests GROUP BY id HAVING COUNT(*) = 1) t", all.len()).await?;
+    assert_count(&client, "(SELECT 1 FROM cluster_requests GROUP BY route WITH ROLLUP) t", routes.len() + 1).await?;
+    let few = "(SELECT 3 AS route UNION ALL SELECT 5 UNION ALL SELECT 99) f";
+    let matching = all.iter().filter(|row| [3, 5].contains(&row.route)).count();
+    assert_count(&client, &format!("{few} JOIN cluster_requests r ON r.route = f.route"), matching).await?;
+    assert_count(&client, &format!("{few} LEFT JOIN cluster_requests r ON r.route = f.route"), matching + 1).await?;
+
+    let last = NODES * ROWS_PER_NODE - 1;
+    let warned = client.query(&format!("SELECT SUM(1 / (id - {last})) FROM cluster_requests")).await?;
+    assert!(format!("{:?}", warned.warnings).contains("Division by 0"), "{:?}", warned.warnings);
+    let overflow = format!("SELECT MAX(id + {}) FROM cluster_requests", i64::MAX - last + 1);
+    assert_fails(client.query(&overflow).await, "out of range");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bounded_ranks_and_indexed_subqueries_omit_no_row() -> anyhow::Result<()> {
+    let all = requests();
+    let (_cluster, client) = start(&all).await?;
+    let (nodes, routes) = (grouped(&all, |row| row.node.clone()), grouped(&all, |row| row.route));
+
+    let ranked = |function: &str| {
+        format!("(SELECT id, {function}() OVER (PARTITION BY route ORDER BY size DESC) AS n FROM cluster_requests) t")
+    };
+    let with_size = |rows: &[&Request], size: Option<i64>| rows.iter().filter(|row| row.size == size).count();
+    let highest = routes.values().map(|rows| with_size(rows, sizes(rows).max())).sum();
+    let second = routes.values().map(|rows| with_size(rows, BTreeSet::from_iter(sizes(rows)).into_iter().nth_back(1)));
+    for (from, expected) in [
+        (ranked("ROW_NUMBER") + " WHERE n <= 3", 3 * routes.len()),
+        (ranked("ROW_NUMBER") + " WHERE 3 > n AND id >= 0", 2 * routes.len()),
+        (ranked("ROW_NUMBER") + " WHERE n < 1", 0),
+        (ranked("RANK") + " WHERE n = 1", highest),
+        (ranked("DENSE_RANK") + " WHERE n = 2", second.sum()),
+    ] {
+        assert_count(&client, &from, expected).await?;
+    }
+    let plan = client.query(&format!("EXPLAIN SELECT id FROM {} WHERE n = 1", ranked("RANK"))).await?;
+    assert!(format!("{:?}", plan.batches()).contains("PartitionedTopK"), "{:?}", plan.batches());
+
+    let is_largest = |rows: &Vec<&Request>| with_size(rows, sizes(rows).max());
+    let largest = "cluster_requests r WHERE size = (SELECT MAX(size) FROM cluster_requests s WHERE";
+    assert_count(&client, &format!("{largest} s.node_id = r.node_id)"), nodes.values().map(is_largest).sum()).await?;
+    assert_count(&client, &format!("{largest} r.route = s.route)"), highest).await?;
+    let pairs = grouped(&all, |row| (row.node.clone(), row.route));
+    let both = format!("{largest} s.route = r.route AND s.node_id = r.node_id)");
+    assert_count(&client, &both, pairs.values().map(is_largest).sum()).await?;
+
+    // A NULL or an unknown key finds no row.
+    let alone =
+        "cluster_requests r WHERE id < 40 AND (SELECT COUNT(*) FROM cluster_requests s WHERE s.route = r.size) = 0";
+    let expected = all[..40].iter().filter(|row| row.size.is_none_or(|size| !routes.contains_key(&size))).count();
+    assert_count(&client, alone, expected).await?;
+    let absent = "cluster_requests WHERE size NOT IN (SELECT route FROM cluster_requests)";
+    let expected = all.iter().filter(|row| row.size.is_some_and(|size| !routes.contains_key(&size))).count();
+    assert_count(&client, absent, expected).await
+}
