@@ -187,7 +187,7 @@ impl<'a> Cursor<'a> {
 
     fn month_name(&mut self) -> Option<u32> {
         let mut ahead = *self;
-        let word = ahead.take(|c| c.is_ascii_alphabetic());
+        let word = Some(ahead.take(|c| c.is_ascii_alphabetic())).filter(|word| !word.is_empty())?;
         let is_month = |month: &&str| month.eq_ignore_ascii_case(word) || month[..3].eq_ignore_ascii_case(word);
         let index = MONTHS.iter().position(is_month)?;
         *self = ahead;
@@ -195,14 +195,18 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes a run of digits if its length is within the bounds.
+    #[inline(always)]
     fn number(&mut self, min: usize, max: usize) -> Option<u32> {
-        let mut ahead = *self;
-        let digits = ahead.take(|c| c.is_ascii_digit());
-        let number = digits.parse().ok().filter(|_| (min..=max).contains(&digits.len()))?;
-        *self = ahead;
+        let (mut number, mut length) = (0, 0);
+        for digit in self.0.bytes().take_while(u8::is_ascii_digit).take(max + 1) {
+            (number, length) = (10 * number + u32::from(digit - b'0'), length + 1);
+        }
+        (min..=max).contains(&length).then_some(())?;
+        self.0 = &self.0[length..];
         Some(number)
     }
 
+    #[inline(always)]
     fn symbol(&mut self, any_of: &[char]) -> Option<char> {
         let symbol = self.0.chars().next().filter(|c| any_of.contains(c))?;
         self.0 = &self.0[symbol.len_utf8()..];

@@ -109,6 +109,7 @@ impl<'a> Inference<'a> {
     }
 
     fn first_with(&self, position: usize, any_of: &[char]) -> Option<Entry<'a>> {
+        any_of.iter().any(|wanted| self.sheet.has_character(position, *wanted)).then_some(())?;
         self.values(position).find(|value| value.text.contains(any_of))
     }
 
@@ -237,8 +238,11 @@ impl<'a> Inference<'a> {
         let decimal = self.decimal(position, report)?;
         self.check_groups(position, decimal, report);
         let conversion = |data_type| Conversion { decimal: Some(decimal), ..Conversion::to(data_type) };
+        // Without these characters, normalizing changes nothing.
+        let is_plain = decimal == Decimal::Point && self.first_with(position, &number::DECORATIONS).is_none();
         let numbers = self.values(position).map(|value| {
-            let normalized = (value.kind == Kind::Untyped).then(|| number::normalize(value.text, decimal)).flatten();
+            let normalized =
+                (value.kind == Kind::Untyped && !is_plain).then(|| number::normalize(value.text, decimal)).flatten();
             (value, normalized.unwrap_or(value.text.into()))
         });
         if numbers.clone().all(|(_, number)| number.parse::<i64>().is_ok()) {
@@ -349,9 +353,10 @@ impl<'a> Inference<'a> {
             report.dialect(if order == DateOrder::Dmy { "day before month" } else { "month before day" });
         }
         let name = self.name(position);
-        let moments = self.values(position).filter_map(|value| Some((value, datetime::parse(value.text, date_order)?)));
-        if moments.clone().any(|(_, moment)| moment.has_time) {
-            if let Some((value, _)) = moments.clone().find(|(_, moment)| moment.is_truncated) {
+        let moment = |value: &Entry<'_>| datetime::parse(value.text, date_order);
+        if self.values(position).any(|value| moment(&value).is_some_and(|moment| moment.has_time)) {
+            let mut long = self.values(position).filter(|value| value.text.len() >= "1/2/03 4:05:06.1234567".len());
+            if let Some(value) = long.find(|value| moment(value).is_some_and(|moment| moment.is_truncated)) {
                 let (shown, remedy) = (quoted(value.text), "declare the column TEXT with --schema to keep all digits");
                 report.warn(value.line, format_args!("{shown} in column {name} is cut to microseconds; {remedy}"));
             }

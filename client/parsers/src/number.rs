@@ -4,6 +4,9 @@ use std::borrow::Cow;
 
 use super::options::Decimal;
 
+/// The characters that [`normalize`] removes or replaces in a number with a decimal point.
+pub(super) const DECORATIONS: [char; 7] = [',', ' ', '\'', '’', '−', '\u{a0}', '\u{202f}'];
+
 /// Converts a number to the syntax of [`str::parse`]. Returns `None` if the text is not a number, or looks more like an
 /// identifier: `007`, `+49` or the hash `1234e56`.
 pub(super) fn normalize(text: &str, decimal: Decimal) -> Option<Cow<'_, str>> {
@@ -12,8 +15,8 @@ pub(super) fn normalize(text: &str, decimal: Decimal) -> Option<Cow<'_, str>> {
     }
     let (point, thousands) = if decimal == Decimal::Point { ('.', ',') } else { (',', '.') };
     let unsigned = text.strip_prefix(['-', '−']).unwrap_or(text);
-    let (mantissa, exponent) = split(unsigned, &['e', 'E']);
-    let (whole, fraction) = split(mantissa, &[point]);
+    let (mantissa, exponent) = split(unsigned, *b"eE");
+    let (whole, fraction) = split(mantissa, [point as u8]);
     if fraction.is_some_and(|fraction| !is_digits(fraction)) || (whole.len() > 1 && whole.starts_with('0')) {
         return None;
     }
@@ -41,8 +44,10 @@ pub(super) fn normalize(text: &str, decimal: Decimal) -> Option<Cow<'_, str>> {
     Some(Cow::Owned(text.chars().filter_map(plain).collect()))
 }
 
-fn split<'a>(text: &'a str, separators: &[char]) -> (&'a str, Option<&'a str>) {
-    text.split_once(separators).map_or((text, None), |(before, after)| (before, Some(after)))
+/// Splits at the first of some ASCII characters.
+fn split<const N: usize>(text: &str, separators: [u8; N]) -> (&str, Option<&str>) {
+    let at = text.bytes().position(|byte| separators.contains(&byte));
+    at.map_or((text, None), |at| (&text[..at], Some(&text[at + 1..])))
 }
 
 pub(super) fn is_digits(text: &str) -> bool {
@@ -73,12 +78,12 @@ pub(super) fn is_integer(number: &str) -> bool {
 /// Whether a double preserves every significant digit of a normalized number.
 pub(super) fn fits_double(number: &str) -> bool {
     fn significant(number: &str) -> String {
-        let digits: String = split(number, &['e', 'E']).0.chars().filter(char::is_ascii_digit).collect();
+        let digits: String = split(number, *b"eE").0.chars().filter(char::is_ascii_digit).collect();
         digits.trim_matches('0').to_owned()
     }
     /// The length of the longest exact decimal expansion of a double.
     const DIGITS_MAX: usize = 767;
-    if number.len() <= f64::DIGITS as usize && !number.contains(['e', 'E']) {
+    if number.len() <= f64::DIGITS as usize && split(number, *b"eE").1.is_none() {
         return true;
     }
     let Some(double) = number.parse::<f64>().ok().filter(|double| double.is_finite()) else { return false };
@@ -98,7 +103,7 @@ pub(super) fn loses_only_fraction(number: &str) -> bool {
 
 /// The digits after the decimal point of a normalized number without an exponent.
 pub(super) fn fraction(number: &str) -> Option<&str> {
-    number.split_once('.').map(|(_, fraction)| fraction).filter(|fraction| is_digits(fraction))
+    split(number, *b".").1.filter(|fraction| is_digits(fraction))
 }
 
 /// Whether the text is a number with a unit, a currency or accounting notation: `12 ms`, `$5`, `70%`, `(3)` or `3-`.

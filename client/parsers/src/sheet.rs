@@ -156,8 +156,11 @@ impl Sheet {
         members: impl IntoIterator<Item = (impl AsRef<str>, Option<Cell<'a>>)>,
     ) -> Result<(), Invalid> {
         let row = self.start_row(line)?;
-        for (key, cell) in members {
-            let position = self.position_of_member(line, key.as_ref())?;
+        for (index, (key, cell)) in members.into_iter().enumerate() {
+            // Most objects have the same members in the same order.
+            let key = key.as_ref();
+            let is_in_place = self.columns.get(index).is_some_and(|own| own.header == key && own.name.as_str() == key);
+            let position = if is_in_place { index } else { self.position_of_member(line, key)? };
             let column = &mut self.columns[position];
             if column.last_member_row.replace(row) == Some(row) {
                 let remedy = "use each key once per object (keys are case-insensitive), or pass --normalize-json";
@@ -258,6 +261,11 @@ impl Sheet {
             let text = &text[std::mem::replace(&mut start, end as usize)..end as usize];
             Entry { text, kind, row: row as usize, line: self.line(row as usize) }
         })
+    }
+
+    /// Whether any cell of a column has a character. This is much faster than searching each cell.
+    pub(super) fn has_character(&self, position: usize, character: char) -> bool {
+        self.columns[position].text.contains(character)
     }
 
     /// The `index`th non-NULL cell of a column, if it belongs to `row`.

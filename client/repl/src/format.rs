@@ -3,10 +3,11 @@
 //! `table` and `vertical` are human-readable and end with a footer. The other formats are machine-readable and contain
 //! only rows.
 
+use std::borrow::Cow;
 use std::io::Write;
 use std::time::Duration;
 
-use arrow::array::{Array, ArrayRef, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use comfy_table::{CellAlignment, Table, presets};
@@ -131,17 +132,20 @@ fn for_markdown(text: &str) -> String {
 }
 
 /// The display text of a value, shared by all formats. `None` for NULL.
-fn text(column: &ArrayRef, row: usize) -> Option<String> {
+fn text(column: &ArrayRef, row: usize) -> Option<Cow<'_, str>> {
     if column.is_null(row) || *column.data_type() == DataType::Null {
         return None;
     }
-    // The server never sends a type that cannot be displayed.
-    Some(shown(column.as_ref(), row).unwrap_or_default())
+    Some(match column.as_string_opt::<i32>() {
+        Some(strings) => strings.value(row).into(),
+        // The server never sends a type that cannot be displayed.
+        None => shown(column.as_ref(), row).unwrap_or_default().into(),
+    })
 }
 
 fn texts(batch: &RecordBatch) -> Vec<Vec<String>> {
     let of_row = |row: usize| {
-        let value = |column: &ArrayRef| text(column, row).unwrap_or_else(|| NULL.to_owned());
+        let value = |column: &ArrayRef| text(column, row).map_or_else(|| NULL.to_owned(), Cow::into_owned);
         batch.columns().iter().map(value).collect()
     };
     (0..batch.num_rows()).map(of_row).collect()
@@ -245,7 +249,7 @@ fn machine_readable(result: &QueryResult, format: Format, has_header: bool) -> V
 }
 
 /// Writes a whole double as `2.0`, so that readers keep its type. JSON has no NaN or infinity.
-fn json_double(text: String) -> Option<String> {
+fn json_double(text: Cow<'_, str>) -> Option<Cow<'_, str>> {
     let is_finite = text.ends_with(|c: char| c.is_ascii_digit());
     is_finite.then(|| if text.contains(['.', 'e']) { text } else { text + ".0" })
 }

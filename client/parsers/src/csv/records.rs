@@ -137,22 +137,28 @@ impl<'a> Records<'a> {
     /// end.
     fn quoted(&mut self, open: usize) -> Result<(Cow<'a, str>, usize), Invalid> {
         let (text, first_line) = (self.rest, self.line);
-        let (mut close, mut has_doubled_quotes) = (open + 1, false);
+        let (mut close, mut copied, mut unescaped) = (open + 1, open + 1, String::new());
         loop {
-            close += text[close..].find('"').ok_or_else(|| {
-                let what = format!("unterminated quoted field starting on line {first_line}");
-                Invalid::new(what, "close the quote, or check whether the input is truncated")
-            })?;
-            if !text[close + 1..].starts_with('"') {
-                break;
+            match &text.as_bytes()[close..] {
+                [b'"', b'"', ..] => {
+                    unescaped.reserve(64);
+                    unescaped.push_str(&text[copied..=close]);
+                    close += 2;
+                    copied = close;
+                }
+                [b'"', ..] => break,
+                [byte, ..] => {
+                    self.line += u64::from(*byte == b'\n');
+                    close += 1;
+                }
+                [] => {
+                    let what = format!("unterminated quoted field starting on line {first_line}");
+                    return Err(Invalid::new(what, "close the quote, or check whether the input is truncated"));
+                }
             }
-            has_doubled_quotes = true;
-            close += 2;
         }
-        let content = &text[open + 1..close];
-        self.line += content.matches('\n').count() as u64;
-        let content: Cow<'a, str> =
-            if has_doubled_quotes { content.replace("\"\"", "\"").into() } else { content.into() };
+        let rest = &text[copied..close];
+        let content: Cow<'a, str> = if unescaped.is_empty() { rest.into() } else { (unescaped + rest).into() };
         let end = self.skip_padding(close + 1);
         if self.syntax.is_verbatim {
             let length = text[end..].find([char::from(self.delimiter), '\n', '\r']).unwrap_or(text.len() - end);

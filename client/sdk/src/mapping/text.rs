@@ -1,5 +1,7 @@
 //! Formats values as MySQL displays them.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use unum_proto::model::ValueRef;
 
 const SECONDS_PER_DAY: i64 = 86_400;
@@ -17,20 +19,24 @@ pub(crate) fn shown(value: ValueRef<'_>) -> Option<String> {
         ValueRef::Float64(value) => double(value),
         ValueRef::Text(value) => value.to_owned(),
         ValueRef::Bytes(value) => value.iter().map(|byte| format!("{byte:02x}")).collect(),
-        ValueRef::Timestamp(micros) => {
-            format!("{}.{:06}", time(micros.div_euclid(1_000_000))?, micros.rem_euclid(1_000_000))
-        }
+        ValueRef::Timestamp(micros) => time(micros.div_euclid(1_000_000), micros.rem_euclid(1_000_000), 6)?,
     })
 }
 
-/// Formats seconds since 1970 as chrono does, which `unum-node` does not depend on.
-pub(crate) fn time(seconds: i64) -> Option<String> {
+/// Formats seconds since 1970 and their microseconds as chrono does, which `unum-node` does not depend on.
+pub(crate) fn time(seconds: i64, micros: i64, digits: usize) -> Option<String> {
     // humantime formats only the years from 1970 to 9999.
     let cycle_seconds = DAYS_PER_CYCLE * SECONDS_PER_DAY;
-    let in_cycle = std::time::Duration::from_secs(seconds.rem_euclid(cycle_seconds).unsigned_abs());
-    let text = humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + in_cycle).to_string().replace('T', " ");
-    let (year, rest) = text.trim_end_matches('Z').split_once('-')?;
-    match year.parse::<i64>().ok()? + 400 * seconds.div_euclid(cycle_seconds) {
+    let in_cycle = Duration::from_micros((seconds.rem_euclid(cycle_seconds) * 1_000_000 + micros).unsigned_abs());
+    let mut text = humantime::format_rfc3339_micros(UNIX_EPOCH + in_cycle).to_string();
+    text.truncate("1970-01-01T00:00:00".len() + if digits > 0 { 1 + digits } else { 0 });
+    text.replace_range("1970-01-01".len().."1970-01-01T".len(), " ");
+    let cycles = seconds.div_euclid(cycle_seconds);
+    if cycles == 0 {
+        return Some(text);
+    }
+    let (year, rest) = text.split_once('-')?;
+    match year.parse::<i64>().ok()? + 400 * cycles {
         year @ 0..=9999 => Some(format!("{year:04}-{rest}")),
         year @ -262_143..=262_142 => Some(format!("{year:+05}-{rest}")),
         _ => None,
@@ -39,12 +45,8 @@ pub(crate) fn time(seconds: i64) -> Option<String> {
 
 /// Formats a double with the fewest digits that round-trip, using an exponent from 10^15 upward and below 10^-15.
 fn double(value: f64) -> String {
-    const POINT_MAX: i32 = 15;
-    let scientific = format!("{value:e}");
-    match scientific.split_once('e').and_then(|(_, exponent)| exponent.parse::<i32>().ok()) {
-        Some(exponent) if !(-POINT_MAX..POINT_MAX).contains(&exponent) => scientific,
-        _ => format!("{value}"),
-    }
+    let is_plain = value == 0.0 || (1e-15..1e15).contains(&value.abs());
+    if is_plain { format!("{value}") } else { format!("{value:e}") }
 }
 
 #[cfg(test)]

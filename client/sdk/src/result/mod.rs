@@ -185,11 +185,11 @@ impl<'a> Found<'a> {
             Self::Plain(value) => text::shown(value),
             Self::Other(array, index) => match array.data_type() {
                 ArrowType::Timestamp(TimeUnit::Second, _) => {
-                    text::time(array.as_primitive::<types::TimestampSecondType>().value(index))
+                    text::time(array.as_primitive::<types::TimestampSecondType>().value(index), 0, 0)
                 }
                 ArrowType::Timestamp(TimeUnit::Millisecond, _) => {
                     let millis = array.as_primitive::<types::TimestampMillisecondType>().value(index);
-                    Some(format!("{}.{:03}", text::time(millis.div_euclid(1000))?, millis.rem_euclid(1000)))
+                    text::time(millis.div_euclid(1000), 1000 * millis.rem_euclid(1000), 3)
                 }
                 ArrowType::Timestamp(TimeUnit::Microsecond, _) => Self::of(array, index).shown(),
                 _ => {
