@@ -11,7 +11,8 @@ use unum_chaos_tests::harness::cluster::Cluster;
 use unum_chaos_tests::harness::query::texts;
 use unum_client::{Client, DataType, Table, Value};
 
-const NODES: i64 = 16;
+/// Enough for three parts of a split aggregate.
+const NODES: i64 = 18;
 const ROWS_PER_NODE: i64 = 7000;
 
 struct Request {
@@ -139,4 +140,14 @@ async fn bounded_ranks_and_indexed_subqueries_omit_no_row() -> anyhow::Result<()
     let absent = "cluster_requests WHERE size NOT IN (SELECT route FROM cluster_requests)";
     let expected = all.iter().filter(|row| row.size.is_some_and(|size| !routes.contains_key(&size))).count();
     assert_count(&client, absent, expected).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn parts_with_wide_keys_stay_within_the_memory_limit() -> anyhow::Result<()> {
+    let (_cluster, client) = start(&requests()).await?;
+    // The groups fit the default limit once, but not once per part.
+    let groups =
+        "(SELECT 1 FROM cluster_requests GROUP BY CONCAT(id % 15000, REPEAT('x', 4000)) HAVING COUNT(*) > 1) t";
+    assert_count(&client, groups, 15_000).await
 }

@@ -319,7 +319,7 @@ impl Engine {
     ) -> Result<Execution, Error> {
         tracking::record(view, plan, &runnable);
         let memory = memory_of(&tasks)?;
-        let runnable = parallel::split(runnable, &tasks)?;
+        let runnable = parallel::split(runnable)?;
         let stream =
             datafusion::physical_plan::execute_stream(runnable, tasks).map_err(|error| memory.explain(error))?;
         Ok(Execution::stream(plan, ResultHead::new(plan, view, values), self.limits(&view.session), stream, memory))

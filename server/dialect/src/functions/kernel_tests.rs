@@ -210,6 +210,8 @@ fn arithmetic_on_columns_agrees_with_single_rows() {
     let random = &mut SmallRng::seed_from_u64(3);
     let operators = [Add, Subtract, Multiply, Divide, DivideWhole, Remainder];
     let pairs = operators.into_iter().flat_map(|first| operators.map(|second| (first, second)));
+    // Only single rows calculate DIV of a decimal.
+    let pairs = pairs.filter(|pair| *pair != (Divide, DivideWhole));
     for (first, second) in pairs.chain([BitAnd, BitOr, BitXor, ShiftLeft, ShiftRight].map(|bits| (bits, Add))) {
         assert_used(first.typed(), || {
             let (known, args): (Vec<_>, Vec<_>) = (0..3).map(|_| number(random)).unzip();

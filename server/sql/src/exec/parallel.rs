@@ -6,27 +6,31 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::task::Poll;
 
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{JoinType, Result, internal_err};
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit};
+use datafusion::common::{DataFusionError, JoinType, Result, internal_err};
+use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr};
-use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
-use datafusion::physical_plan::execution_plan::{
-    Boundedness, ChildrenPropertiesMode, EmissionType, ReplaceChildrenOptions,
-};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
+use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions, reset_plan_states};
 use datafusion::physical_plan::joins::{HashJoinExec, PartitionMode};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use datafusion::physical_plan::udaf::AggregateFunctionExpr;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties, PlanProperties};
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::stream::BoxStream;
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
 use unum_common::thread_pool::cores;
 use unum_dialect::running;
 
 use super::batches::result_bytes;
 use crate::Error;
-use crate::plan::plan::is_volatile;
+use crate::plan::plan::{is_reusable, is_volatile};
 use crate::tables::scan::TableScan;
 
 /// Aggregates whose state is small, and whose result does not depend on the order of rows.
@@ -39,44 +43,83 @@ const ROW_WISE: [&str; 4] = ["CooperativeExec", "FilterExec", "ProjectionExec", 
 /// The most cores that one aggregate uses. Merging the parts limits the gain from more.
 const CORES_MAX: usize = 8;
 
-/// A query with a lower memory limit runs on one thread, because waiting results need memory too.
-const MEMORY_BYTES_MIN: usize = 128 * 1024 * 1024;
+/// The size of a part's results at which it waits to be merged.
+const AHEAD_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
 /// Splits the large aggregates of a bound plan.
-pub(crate) fn split(plan: Plan, tasks: &TaskContext) -> Result<Plan> {
-    if matches!(tasks.memory_pool().memory_limit(), MemoryLimit::Finite(..MEMORY_BYTES_MIN)) {
-        return Ok(plan);
-    }
+pub(crate) fn split(plan: Plan) -> Result<Plan> {
     let split = plan.transform_up(|plan| {
-        let split = plan.downcast_ref::<AggregateExec>().map(split_aggregate).transpose()?.flatten();
-        Ok(split.map_or(Transformed::no(plan), Transformed::yes))
+        Ok(match SplitAggregate::of(&plan)? {
+            Some(split) => Transformed::yes(Arc::new(split) as Plan),
+            None => Transformed::no(plan),
+        })
     });
     Ok(split?.data)
 }
 
-fn split_aggregate(whole: &AggregateExec) -> Result<Option<Plan>> {
-    let is_mergeable = |aggregate: &Arc<AggregateFunctionExpr>| {
-        MERGEABLE.contains(&aggregate.fun().name()) && !aggregate.is_distinct() && aggregate.order_bys().is_empty()
-    };
-    if *whole.mode() != AggregateMode::Single
-        || whole.limit_options().is_some()
-        || !whole.aggr_expr().iter().all(is_mergeable)
-    {
-        return Ok(None);
+/// An aggregate that runs in parts, or as a whole if they need too much memory.
+#[derive(Debug, Clone)]
+struct SplitAggregate {
+    whole: Plan,
+    /// Each of its partitions aggregates one part.
+    partial: Arc<AggregateExec>,
+}
+
+impl SplitAggregate {
+    fn of(plan: &Plan) -> Result<Option<Self>> {
+        let Some(whole) = plan.downcast_ref::<AggregateExec>() else { return Ok(None) };
+        let is_mergeable = |aggregate: &Arc<AggregateFunctionExpr>| {
+            MERGEABLE.contains(&aggregate.fun().name()) && !aggregate.is_distinct() && aggregate.order_bys().is_empty()
+        };
+        let is_plain = *whole.mode() == AggregateMode::Single && whole.limit_options().is_none();
+        if !is_plain || !whole.aggr_expr().iter().all(is_mergeable) {
+            return Ok(None);
+        }
+        let Some(parts) = in_parts(whole.input())? else { return Ok(None) };
+        if is_volatile(whole)? || !is_reusable(plan) {
+            return Ok(None);
+        }
+        let partial = stage(whole, AggregateMode::Partial, whole.group_expr().clone(), parts)?;
+        Ok(Some(Self { whole: Arc::clone(plan), partial: Arc::new(partial) }))
     }
-    let Some(parts) = in_parts(whole.input())? else { return Ok(None) };
-    if is_volatile(whole)? {
-        return Ok(None);
+
+    fn merged(&self, tasks: &Arc<TaskContext>, is_running: mpsc::Sender<()>) -> Result<SendableRecordBatchStream> {
+        let schema = self.partial.schema();
+        let parts =
+            Arc::new(InOrder { input: Arc::clone(&self.partial) as Plan, schema: Arc::clone(&schema), is_running });
+        let parts = Arc::new(StreamingTableExec::try_new(schema, vec![parts], None, [], false, None)?);
+        stage(&self.partial, AggregateMode::Final, self.partial.group_expr().as_final(), parts)?
+            .execute(0, Arc::clone(tasks))
     }
-    let stage = |mode, groups, input| {
-        let (aggregates, filters) = (whole.aggr_expr().to_vec(), whole.filter_expr().to_vec());
-        AggregateExec::try_new(mode, groups, aggregates, filters, input, whole.input_schema())
-    };
-    let partial = Arc::new(stage(AggregateMode::Partial, whole.group_expr().clone(), parts)?);
-    let merged = stage(AggregateMode::Final, whole.group_expr().as_final(), Arc::new(InOrder::new(partial)))?;
-    Ok(Some(Arc::new(merged)))
+
+    async fn rows(self, tasks: Arc<TaskContext>) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+        let (is_running, mut parts) = mpsc::channel(1);
+        let mut merged = self.merged(&tasks, is_running)?.fuse();
+        // An aggregate returns its first rows after it has read all its input.
+        match merged.try_next().await {
+            Err(error) if matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)) => {
+                drop((merged, self.partial));
+                // Nothing is sent, so this waits until the parts have released their memory.
+                parts.recv().await;
+                Ok(reset_plan_states(self.whole)?.execute(0, tasks)?.boxed())
+            }
+            first => Ok(stream::iter(first?.map(Ok)).chain(merged).boxed()),
+        }
+    }
+}
+
+/// A stage with the aggregate functions of `like`.
+fn stage(like: &AggregateExec, mode: AggregateMode, groups: PhysicalGroupBy, input: Plan) -> Result<AggregateExec> {
+    AggregateExec::try_new(
+        mode,
+        groups,
+        like.aggr_expr().to_vec(),
+        like.filter_expr().to_vec(),
+        input,
+        like.input_schema(),
+    )
 }
 
 /// A plan with the same rows in many partitions, if it streams the rows of a large table.
@@ -111,42 +154,23 @@ fn is_streaming(plan: &Plan) -> bool {
     }
 }
 
-/// Runs the partitions of its input in parallel, and returns their rows one partition after the other.
-#[derive(Debug)]
-struct InOrder {
-    input: Plan,
-    properties: Arc<PlanProperties>,
-}
-
-impl InOrder {
-    fn new(input: Plan) -> Self {
-        let properties = PlanProperties::new(
-            EquivalenceProperties::new(input.schema()),
-            Partitioning::UnknownPartitioning(1),
-            EmissionType::Incremental,
-            Boundedness::Bounded,
-        );
-        Self { input, properties: Arc::new(properties) }
-    }
-}
-
-impl DisplayAs for InOrder {
+impl DisplayAs for SplitAggregate {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-impl ExecutionPlan for InOrder {
+impl ExecutionPlan for SplitAggregate {
     fn name(&self) -> &str {
-        "InOrderExec"
+        "SplitAggregate"
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
+        self.whole.properties()
     }
 
     fn children(&self) -> Vec<&Plan> {
-        vec![&self.input]
+        vec![&self.whole]
     }
 
     fn apply_expressions(
@@ -158,7 +182,7 @@ impl ExecutionPlan for InOrder {
 
     fn replace_children(self: Arc<Self>, children: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
         match <[_; 1]>::try_from(children) {
-            Ok([input]) => Ok(Arc::new(Self::new(input))),
+            Ok([whole]) => Ok(Self::of(&whole)?.map_or(whole, |split| Arc::new(split))),
             Err(children) => internal_err!("expected one input, got {}", children.len()),
         }
     }
@@ -168,26 +192,55 @@ impl ExecutionPlan for InOrder {
     }
 
     fn execute(&self, _: usize, tasks: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let (input, count) = (Arc::clone(&self.input), self.input.output_partitioning().partition_count());
-        let start = move |partition: usize| {
-            let (input, tasks) = (Arc::clone(&input), Arc::clone(&tasks));
-            let part = async move {
-                let memory = MemoryConsumer::new("partial aggregates").register(tasks.memory_pool());
-                let (mut rows, mut batches) = (input.execute(partition, tasks)?, Vec::new());
-                while let Some(batch) = rows.try_next().await? {
-                    memory.try_grow(result_bytes(batch.columns()).map_err(Error::external)?)?;
-                    batches.push(batch);
-                }
-                Result::<_>::Ok(stream::iter(batches).map(move |batch| {
-                    // The reservation lasts until the last batch is taken.
-                    let _ = &memory;
-                    Ok(batch)
-                }))
-            };
-            running::spawn(part.boxed())
-        };
-        // The parts that follow keep the cores busy while one is merged.
-        let rows = stream::iter(0..count).map(start).buffered(cores().min(CORES_MAX) + 2).try_flatten();
+        let rows = stream::once(self.clone().rows(tasks)).try_flatten();
         Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows)))
     }
+}
+
+/// Runs the partitions of a plan in parallel, and returns their rows one partition after the other.
+#[derive(Debug)]
+struct InOrder {
+    input: Plan,
+    schema: SchemaRef,
+    /// Each partition's task holds a clone.
+    is_running: mpsc::Sender<()>,
+}
+
+impl PartitionStream for InOrder {
+    fn schema(&self) -> &SchemaRef {
+        &self.schema
+    }
+
+    fn execute(&self, tasks: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let (input, is_running) = (Arc::clone(&self.input), self.is_running.clone());
+        let start = move |partition| {
+            let (rows, is_running) = (run_ahead(Arc::clone(&input), partition, Arc::clone(&tasks)), is_running.clone());
+            running::spawn(rows.inspect(move |_| drop(is_running)).boxed())
+        };
+        let parts = stream::iter(0..self.input.output_partitioning().partition_count()).map(start);
+        // The parts that follow keep the cores busy while one is merged.
+        let rows = parts.buffered(cores().min(CORES_MAX) + 2).try_flatten();
+        Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&self.schema), rows))
+    }
+}
+
+/// Computes the first rows of a partition, which are usually all of them. The others are computed when they are read.
+async fn run_ahead(
+    plan: Plan,
+    partition: usize,
+    tasks: Arc<TaskContext>,
+) -> Result<impl Stream<Item = Result<RecordBatch>>> {
+    let memory = MemoryConsumer::new("partial aggregates").register(tasks.memory_pool());
+    let (mut rest, mut first) = (plan.execute(partition, tasks)?.fuse(), Vec::new());
+    while memory.size() < AHEAD_BYTES_MAX
+        && let Some(batch) = rest.try_next().await?
+    {
+        memory.try_grow(result_bytes(batch.columns()).map_err(Error::external)?)?;
+        first.push(Ok(batch));
+    }
+    let release = stream::poll_fn(move |_| {
+        memory.free();
+        Poll::Ready(None)
+    });
+    Ok(stream::iter(first).chain(release).chain(rest))
 }

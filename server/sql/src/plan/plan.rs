@@ -176,7 +176,6 @@ const REUSABLE: [&str; 26] = [
     "FilterExec",
     "GlobalLimitExec",
     "HashJoinExec",
-    "InOrderExec",
     "JsonTableExec",
     "LocalLimitExec",
     "NestedLoopJoinExec",
@@ -188,6 +187,7 @@ const REUSABLE: [&str; 26] = [
     "SortExec(TopK)",
     "SortMergeJoinExec",
     "SortPreservingMergeExec",
+    "SplitAggregate",
     "UnionExec",
     "WindowAggExec",
 ];
