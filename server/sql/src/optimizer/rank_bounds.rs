@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use datafusion::arrow::datatypes::{DataType, Schema};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Result, ScalarValue};
@@ -31,7 +32,9 @@ impl PhysicalOptimizerRule for BoundRanks {
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, config: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
         let bounded = plan.transform_up(|plan| {
             let Some(filter) = plan.downcast_ref::<FilterExec>() else { return Ok(Transformed::no(plan)) };
-            for condition in split_conjunction(filter.predicate()).into_iter().filter_map(upper_bound) {
+            let input = filter.input().schema();
+            let conditions = split_conjunction(filter.predicate());
+            for condition in conditions.into_iter().filter_map(|condition| upper_bound(condition, &input)) {
                 let bounded = Arc::new(FilterExec::try_new(condition, Arc::clone(filter.input()))?);
                 let top = WindowTopN::new().optimize(bounded, config)?;
                 if !top.is::<FilterExec>() {
@@ -48,8 +51,8 @@ impl PhysicalOptimizerRule for BoundRanks {
     }
 }
 
-/// The `column <= n` that follows from a comparison of a signed column with a number.
-fn upper_bound(condition: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr>> {
+/// The `column <= n` that follows from comparing `signed(column)` with a number, if the column has the type of a rank.
+fn upper_bound(condition: &Arc<dyn PhysicalExpr>, input: &Schema) -> Option<Arc<dyn PhysicalExpr>> {
     let binary = condition.downcast_ref::<BinaryExpr>()?;
     let (signed, op, number) = match binary.left().downcast_ref::<Literal>() {
         Some(number) => (binary.right(), binary.op().swap()?, number),
@@ -63,6 +66,7 @@ fn upper_bound(condition: &Arc<dyn PhysicalExpr>) -> Option<Arc<dyn PhysicalExpr
         (Operator::Lt, ScalarValue::Int64(Some(number))) => u64::try_from(*number).ok()?.checked_sub(1)?,
         _ => return None,
     };
-    let is_usable = column.downcast_ref::<Column>().is_some() && (1..=RANK_MAX).contains(&most);
+    let field = input.fields().get(column.downcast_ref::<Column>()?.index())?;
+    let is_usable = *field.data_type() == DataType::UInt64 && (1..=RANK_MAX).contains(&most);
     is_usable.then(|| Arc::new(BinaryExpr::new(Arc::clone(column), Operator::LtEq, lit(most))) as _)
 }
