@@ -198,13 +198,8 @@ impl<J: Clone + Send + Sync + 'static> ThreadPool<J> {
         Ok(crew)
     }
 
-    /// Starts a task.
-    pub fn spawn(&self, job: J, task: impl Future<Output = ()> + Send + 'static) -> Job<J> {
-        self.spawn_part(job, TimeUsed::default(), task)
-    }
-
-    /// Starts one of several tasks that share `used`.
-    pub fn spawn_part(&self, job: J, used: TimeUsed, task: impl Future<Output = ()> + Send + 'static) -> Job<J> {
+    /// Starts a task, and adds the time for which it runs to `used`.
+    pub fn spawn(&self, job: J, used: TimeUsed, task: impl Future<Output = ()> + Send + 'static) -> Job<J> {
         let (closed, TimeUsed(had_us)) = (self.0.closed.clone(), used);
         let task = measured(Box::pin(closed.run_until_cancelled_owned(task)), Arc::clone(&had_us));
         let task = AssertUnwindSafe(task).catch_unwind();
@@ -415,7 +410,7 @@ mod tests {
         let goes_on = Arc::new(AtomicBool::new(true));
         let hold = |job: u32| {
             let goes_on = Arc::clone(&goes_on);
-            crew.spawn(job, async move {
+            crew.spawn(job, TimeUsed::default(), async move {
                 while goes_on.load(Ordering::Relaxed) {
                     std::thread::sleep(Duration::from_millis(1));
                 }
@@ -424,7 +419,7 @@ mod tests {
         let mut held: Vec<_> = (0..4).map(hold).collect();
         for job in 10..20 {
             let task = async { tokio::time::sleep(Duration::from_millis(1)).await };
-            assert_eq!(crew.spawn(job, task).ended().await, Ended::Done);
+            assert_eq!(crew.spawn(job, TimeUsed::default(), task).ended().await, Ended::Done);
         }
         assert_eq!(crew.at_work().iter().filter(|at_work| at_work.job < 4).count(), 4);
         goes_on.store(false, Ordering::Relaxed);
@@ -439,7 +434,7 @@ mod tests {
         let (turns, begun) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
         let long = |_| {
             let (turns, begun) = (Arc::clone(&turns), Arc::clone(&begun));
-            crew.spawn(0, async move {
+            crew.spawn(0, TimeUsed::default(), async move {
                 begun.fetch_add(1, Ordering::Relaxed);
                 loop {
                     std::thread::sleep(SHORT);
@@ -453,7 +448,7 @@ mod tests {
             tokio::time::sleep(SHORT).await;
         }
         let before = turns.load(Ordering::Relaxed);
-        assert_eq!(crew.spawn(1, async {}).ended().await, Ended::Done);
+        assert_eq!(crew.spawn(1, TimeUsed::default(), async {}).ended().await, Ended::Done);
         assert!(turns.load(Ordering::Relaxed) - before <= 3, "the new task waited for all busy tasks");
     }
 
@@ -463,11 +458,11 @@ mod tests {
         let nice = async |used: &TimeUsed| {
             let (sender, nice) = tokio::sync::oneshot::channel();
             let own = || rustix::process::getpriority_process(own_thread_id().and_then(Pid::from_raw)).unwrap();
-            let _job = crew.spawn_part((), used.clone(), async move { sender.send(own()).unwrap() });
+            let _job = crew.spawn((), used.clone(), async move { sender.send(own()).unwrap() });
             nice.await.unwrap()
         };
         let (long, normal) = (TimeUsed::default(), nice(&TimeUsed::default()).await);
-        crew.spawn_part((), long.clone(), async { std::thread::sleep(SHORT) }).ended().await;
+        crew.spawn((), long.clone(), async { std::thread::sleep(SHORT) }).ended().await;
         assert_eq!(nice(&long).await, LONG_NICE.max(normal));
         assert_eq!(nice(&TimeUsed::default()).await, normal);
     }
@@ -475,12 +470,12 @@ mod tests {
     #[tokio::test]
     async fn endless_task_yields_when_its_tokio_budget_runs_out() {
         let crew = ThreadPool::new("test", Size { threads: 1, threads_max: 1, ..SIZE }).unwrap();
-        let mut endless = crew.spawn((), async {
+        let mut endless = crew.spawn((), TimeUsed::default(), async {
             loop {
                 tokio::task::consume_budget().await;
             }
         });
-        assert_eq!(crew.spawn((), async {}).ended().await, Ended::Done);
+        assert_eq!(crew.spawn((), TimeUsed::default(), async {}).ended().await, Ended::Done);
         crew.close();
         assert_eq!(endless.ended().await, Ended::Closed);
     }
@@ -488,19 +483,19 @@ mod tests {
     #[tokio::test]
     async fn panics_and_pool_closure_are_reported() {
         let crew = ThreadPool::new("test", SIZE).unwrap();
-        let panicked = crew.spawn((), async { panic!("planted") }).ended().await;
+        let panicked = crew.spawn((), TimeUsed::default(), async { panic!("planted") }).ended().await;
         assert_eq!(panicked, Ended::Panicked("planted".into()));
-        let mut waits = crew.spawn((), std::future::pending());
+        let mut waits = crew.spawn((), TimeUsed::default(), std::future::pending());
         crew.close();
         assert_eq!(waits.ended().await, Ended::Closed);
-        assert_eq!(crew.spawn((), async {}).ended().await, Ended::Closed);
+        assert_eq!(crew.spawn((), TimeUsed::default(), async {}).ended().await, Ended::Closed);
     }
 
     #[tokio::test]
     async fn dropping_a_job_cancels_its_task() {
         let crew = ThreadPool::new("test", SIZE).unwrap();
         let (kept, dropped) = tokio::sync::oneshot::channel::<()>();
-        let job = crew.spawn((), async move {
+        let job = crew.spawn((), TimeUsed::default(), async move {
             let _kept = kept;
             std::future::pending::<()>().await;
         });
@@ -514,7 +509,7 @@ mod tests {
         let crew = ThreadPool::new("test", SIZE).unwrap();
         let (begun, go_on) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
         let (begins, goes_on) = (Arc::clone(&begun), Arc::clone(&go_on));
-        let mut sleeps = crew.spawn((), async move {
+        let mut sleeps = crew.spawn((), TimeUsed::default(), async move {
             begins.notify_one();
             while !goes_on.load(Ordering::Relaxed) {
                 std::thread::sleep(Duration::from_millis(1));

@@ -14,6 +14,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use rustix::fs::Mode;
+use unum_common::thread_pool::cores;
 use unum_host::log_writer::LogLines;
 use unum_host::{Program, terminal};
 use unum_proto::io_error;
@@ -138,8 +139,7 @@ fn exit_code(error: &anyhow::Error, serves: bool) -> u8 {
 /// The runtime for requests uses half the cores. Raft, queries and the store have their own threads, and a cross-thread
 /// wakeup costs more than most of these tasks.
 fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
-    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    tokio::runtime::Builder::new_multi_thread().worker_threads(cores.div_ceil(2)).enable_all().build()
+    tokio::runtime::Builder::new_multi_thread().worker_threads(cores().div_ceil(2)).enable_all().build()
 }
 
 async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {

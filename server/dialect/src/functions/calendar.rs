@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use chrono::{DateTime, Datelike, Days, Duration, Months, NaiveDate, NaiveDateTime, NaiveTime};
 
+use crate::functions::interval::DAY;
 use crate::value::Clock;
 
 /// Names of the months.
@@ -41,7 +42,7 @@ pub(crate) fn time_of_micros(micros: i64) -> NaiveDateTime {
 /// The date of a time of the [`COMMON_ERA`].
 #[inline]
 pub(crate) fn date_of_micros(micros: i64) -> NaiveDate {
-    NaiveDate::from_epoch_days(micros.div_euclid(DAY_MICROS) as i32).unwrap_or_default()
+    NaiveDate::from_epoch_days(micros.div_euclid(DAY) as i32).unwrap_or_default()
 }
 
 pub(crate) fn month_name(date: NaiveDate) -> &'static str {
@@ -76,19 +77,16 @@ pub(crate) fn date_of_number(days: i64) -> Option<NaiveDate> {
     }
 }
 
-/// Microseconds per day.
-const DAY_MICROS: i64 = 86_400_000_000;
-
 /// Microseconds since the year 0.
 pub(crate) fn micros_since_year_0(time: NaiveDateTime) -> i128 {
-    i128::from(day_number(time.date()) * DAY_MICROS + Clock::of_day(time.time()).micros())
+    i128::from(day_number(time.date()) * DAY + Clock::of_day(time.time()).micros())
 }
 
 /// Adds `micros` to `time`. Returns `None` outside years 0 to 9999.
 pub(crate) fn later(time: NaiveDateTime, micros: i128) -> Option<NaiveDateTime> {
     let micros = i64::try_from(micros_since_year_0(time).checked_add(micros)?).ok()?;
-    let (of_day, _) = NaiveTime::MIN.overflowing_add_signed(Duration::microseconds(micros.rem_euclid(DAY_MICROS)));
-    Some(date_of_number(micros.div_euclid(DAY_MICROS))?.and_time(of_day))
+    let (of_day, _) = NaiveTime::MIN.overflowing_add_signed(Duration::microseconds(micros.rem_euclid(DAY)));
+    Some(date_of_number(micros.div_euclid(DAY))?.and_time(of_day))
 }
 
 /// Maps 0000-02-29, which does not exist in MySQL, to February 28.

@@ -276,7 +276,7 @@ mod tests {
         };
         let source = |handle: &Arc<QueryHandle>, ended: fn()| {
             let (sender, events) = mpsc::channel(1);
-            let running = threads.reads.spawn(Arc::clone(handle), async move {
+            let running = threads.reads.spawn(Arc::clone(handle), handle.time_used.clone(), async move {
                 let _sender = sender;
                 ended();
                 std::future::pending().await

@@ -76,8 +76,8 @@ pub(super) fn spawn(
 ) -> Running {
     let used = query.time_used.clone();
     match query.cpu.get().cloned() {
-        Some(meter) => threads.spawn_part(query, used, meter.measure_task(Box::pin(task))),
-        None => threads.spawn_part(query, used, task),
+        Some(meter) => threads.spawn(query, used, meter.measure_task(Box::pin(task))),
+        None => threads.spawn(query, used, task),
     }
 }
 
