@@ -20,7 +20,7 @@ fix:
 demo:
     cargo run --bin unumd -- demo
 
-# Run the throughput benchmarks of docs/PERFORMANCE.md.
+# Run the throughput benchmarks of docs/reference/PERFORMANCE.md.
 bench:
     cargo build --release --workspace --exclude unum-fuzz --bins
     chaos-tests/bench/run compare

@@ -16,7 +16,7 @@ case "$#:${3:-}" in
 *) fail "usage: $0 BINARY_DIR OUTPUT_DIR [--for-tests]" ;;
 esac
 for tool in dpkg-shlibdeps help2man; do
-    command -v "$tool" >/dev/null || fail "$tool is not installed; see docs/INSTALL.md#build-packages"
+    command -v "$tool" >/dev/null || fail "$tool is not installed; see docs/operate/INSTALL.md#build-packages"
 done
 for program in unum unumd; do
     [ -x "$1/$program" ] || fail "$1/$program is not an executable; build it first"

@@ -256,7 +256,7 @@ class Etcd(System):
 
     @staticmethod
     def program() -> str:
-        remedy = "install a current one as docs/PERFORMANCE.md describes, or omit etcd from --systems"
+        remedy = "install a current one as docs/reference/PERFORMANCE.md describes, or omit etcd from --systems"
         found = shutil.which("etcd") or sys.exit(f"etcd is not on PATH; {remedy}")
         major, minor = map(int, re.findall(r"\d+", output(found, "--version"))[:2])
         if (major, minor) < ETCD_VERSION_MIN:

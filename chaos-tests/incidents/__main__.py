@@ -42,7 +42,7 @@ def _parser() -> argparse.ArgumentParser:
         command.add_argument("-v", "--verbose", action="store_true", help="also print the findings of cases that pass")
     record.add_argument("cases", nargs="*", default=SLICE, help="case IDs or suites (default: the CI slice)")
     record.add_argument("--quick", action="store_true", help="sample every 5 s, and end incidents after 20 s")
-    record.add_argument("--evidence", action="store_true", help="configure logs and plans as in docs/EVIDENCE.md")
+    record.add_argument("--evidence", action="store_true", help="log as in docs/databases/EVIDENCE.md")
     record.add_argument("--seed", type=int, help="seed of the clients' random values")
     for name, engine in ENGINES.items():
         record.add_argument(f"--{name}", type=Path, default=engine.DEFAULT_PREFIX, help="prefix (default: %(default)s)")

@@ -1,1 +1,1 @@
-"""The Kubernetes trial: docs/KUBERNETES.md on a real control plane and kubelet."""
+"""The Kubernetes trial: docs/operate/KUBERNETES.md on a real control plane and kubelet."""

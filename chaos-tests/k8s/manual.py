@@ -1,4 +1,4 @@
-"""Installs everything with the commands of docs/KUBERNETES.md."""
+"""Installs everything with the commands of docs/operate/KUBERNETES.md."""
 
 import re
 import textwrap
@@ -9,7 +9,7 @@ PASSWORD = "correct-horse"
 
 
 def install(node: Node) -> None:
-    page = (REPOSITORY / "docs/KUBERNETES.md").read_text()
+    page = (REPOSITORY / "docs/operate/KUBERNETES.md").read_text()
     blocks = [textwrap.dedent(block) for block in re.findall(r"```sh\n(.*?) *```", page, re.DOTALL)]
     replicas, bootstrap, *workloads = blocks
     # All replicas share one node.

@@ -1,4 +1,5 @@
-# An agent on every Kubernetes node, published as host/NODE_NAME. It needs the Secret unum-agent; see docs/KUBERNETES.md.
+# An agent on every Kubernetes node, published as host/NODE_NAME. It needs the Secret unum-agent; see
+# docs/operate/KUBERNETES.md.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -1,11 +1,12 @@
 # An agent that monitors databases over the network. It needs the Secrets unum-databases and unum-database-passwords;
-# see docs/KUBERNETES.md.
+# see docs/operate/KUBERNETES.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: unum-databases
 data:
-  # One [[node]] for each server; see docs/SOURCES.md. The file names the nodes, so they outlive the agent's pod.
+  # One [[node]] for each server; see docs/databases/SOURCES.md. The file names the nodes, so they outlive the agent's
+  # pod.
   agent.toml: |
     state_dir = "/var/lib/unum-agent"
 

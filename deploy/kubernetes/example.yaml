@@ -1,4 +1,5 @@
-# A program that uses the SDK. Each pod is the node web/POD_NAME. It needs the Secret unum-web; see docs/KUBERNETES.md.
+# A program that uses the SDK. Each pod is the node web/POD_NAME. It needs the Secret unum-web; see
+# docs/operate/KUBERNETES.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

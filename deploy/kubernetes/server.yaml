@@ -1,4 +1,4 @@
-# The Unum replicas. They need the Secret unum-authority; see docs/KUBERNETES.md.
+# The Unum replicas. They need the Secret unum-authority; see docs/operate/KUBERNETES.md.
 
 # Stable DNS names for the pods. Readiness requires a quorum, so the names must resolve before the pods are ready.
 apiVersion: v1

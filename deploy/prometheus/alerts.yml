@@ -1,4 +1,4 @@
-# Prometheus alert rules for Unum. A job named "unum" must scrape every replica; see docs/MONITORING.md#alert-rules.
+# Prometheus alert rules for Unum. A job named "unum" must scrape every replica; see docs/operate/MONITORING.md#alert-rules.
 # Test changes with `promtool test rules alerts.test.yml`.
 groups:
   - name: unum

@@ -66,7 +66,7 @@ const METRICS: &[(&str, &str)] = &[
     ("unum_catalog_bytes", "Size of the data in the catalog, in bytes"),
     ("unum_certificate_expiry_timestamp_seconds", "Unix time at which this replica's certificate expires"),
     ("unum_connections_refused_total", "Connections rejected because a connection limit was reached"),
-    ("unum_alarms", "Active alarms on this replica, by name; see docs/MONITORING.md"),
+    ("unum_alarms", "Active alarms on this replica, by name; see docs/operate/MONITORING.md"),
     ("unum_presence_streams", "Presence streams that this replica watches"),
     ("unum_live_followers", "Followers of live queries on this replica"),
     ("unum_live_queries", "Distinct live queries on this replica"),

@@ -18,7 +18,7 @@ pub(crate) async fn run(config: &Path) -> anyhow::Result<()> {
     let outcomes = alerts::send_test(&settings).await;
     if outcomes.is_empty() {
         let cause = format!("{} has no alert destination", config.display());
-        return Err(Invalid::new(cause, "add [alertmanager] or [[webhook]]; see docs/ALERTS.md").into());
+        return Err(Invalid::new(cause, "add [alertmanager] or [[webhook]]; see docs/operate/ALERTS.md").into());
     }
     for (name, outcome) in &outcomes {
         let line = match outcome {

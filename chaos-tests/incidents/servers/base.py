@@ -32,7 +32,7 @@ class Server(ABC):
     # Harmless changes before and after the onset, to settings whose names sound relevant.
     SETTINGS_BEFORE: ClassVar[dict[str, str]]
     SETTINGS_AFTER: ClassVar[dict[str, str]]
-    # The settings of docs/EVIDENCE.md.
+    # The settings of docs/databases/EVIDENCE.md.
     EVIDENCE_SETTINGS: ClassVar[dict[str, str]]
 
     def __init__(self, prefix: Path, directory: Path, port: int, node: Node) -> None:

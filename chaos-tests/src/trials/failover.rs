@@ -1,7 +1,7 @@
 //! Failover trial: measures downtime after a planned or unplanned loss of the leader, and checks for lost writes and
 //! stale reads.
 //!
-//! CI runs a few failovers. The figures in `docs/RELIABILITY.md` come from the manual cases on a release build.
+//! CI runs a few failovers. The figures in `docs/operate/RELIABILITY.md` come from the manual cases on a release build.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

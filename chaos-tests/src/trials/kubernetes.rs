@@ -1,4 +1,4 @@
-//! Kubernetes trial: docs/KUBERNETES.md works on a real control plane and kubelet.
+//! Kubernetes trial: docs/operate/KUBERNETES.md works on a real control plane and kubelet.
 //!
 //! The driver and the checks are in `chaos-tests/k8s`.
 

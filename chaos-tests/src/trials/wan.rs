@@ -19,7 +19,7 @@ pub(super) const TRIAL: Trial = Trial {
     cases: &[case!(Area 120 defaults_raise_an_alarm), case!(Area 180 preset_is_stable_and_fails_over)],
 };
 
-/// The WAN preset of Raft timeouts from docs/CLUSTERING.md.
+/// The WAN preset of Raft timeouts from docs/operate/CLUSTERING.md.
 const PRESET: &str =
     "[raft]\nheartbeat_interval_ms = 500\nelection_timeout_min_ms = 1500\nelection_timeout_max_ms = 3000\n";
 

@@ -9,7 +9,7 @@ use unum_chaos_tests::harness::databases::{Database, Kind};
 use unum_chaos_tests::harness::host::skip;
 use unum_client::Client;
 
-/// The grants documented in docs/MYSQL-SETUP.md.
+/// The grants documented in docs/databases/MYSQL-SETUP.md.
 const GRANTS: &str = "CREATE USER unum@'%' IDENTIFIED BY 'hush'; GRANT PROCESS, SLAVE MONITOR ON *.* TO unum@'%'; \
     GRANT SELECT ON performance_schema.* TO unum@'%'; GRANT SELECT ON mysql.slow_log TO unum@'%'; CREATE DATABASE app; \
     GRANT SELECT ON app.* TO unum@'%'";

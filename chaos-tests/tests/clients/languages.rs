@@ -11,7 +11,7 @@ const SCRIPTS: &str = "tests/clients/mysql_clients";
 
 /// The manual page with the gRPC example. The test takes the example from this page, so that the documented code stays
 /// correct.
-const PAGE: &str = include_str!("../../../docs/CLIENTS.md");
+const PAGE: &str = include_str!("../../../docs/reference/CLIENTS.md");
 
 /// A test client in one language: its command and prerequisites.
 struct Program {

@@ -66,7 +66,7 @@ impl Server {
         node("n", &url, more)
     }
 
-    /// The statement from docs/KILL.md that allows the agent to kill sessions.
+    /// The statement from docs/databases/KILL.md that allows the agent to kill sessions.
     fn grant(&self) -> &'static str {
         match self.kind {
             Kind::Mariadb => "GRANT CONNECTION ADMIN ON *.* TO `unum`@`%`;",

@@ -55,7 +55,7 @@ fn check_console(shell: &mut Shell, name: &str, arguments: &str) -> Result<()> {
 #[ignore = "area tier"]
 async fn three_commands_show_postgres_in_the_console() -> Result<()> {
     let Some(database) = postgres().await? else { return Ok(()) };
-    let commands = commands("docs/INSTALL.md", "Run without systemd")?;
+    let commands = commands("docs/operate/INSTALL.md", "Run without systemd")?;
     assert!(commands.len() <= 3, "{commands:?}");
     let (mut shell, port) = (Shell::start()?, ports::free_in_a_row(PORT_COUNT)?);
     let defaults = "export UNUM_ENDPOINTS=127.0.0.1:7400 UNUMD_LISTEN=127.0.0.1:7400 UNUMD_HTTP_LISTEN=127.0.0.1:7401";
@@ -74,7 +74,7 @@ async fn three_commands_show_postgres_in_the_console() -> Result<()> {
 #[ignore = "area tier"]
 async fn a_secure_cluster_with_a_database_and_a_login_takes_eight_commands() -> Result<()> {
     let Some(database) = postgres().await? else { return Ok(()) };
-    let commands = commands("docs/INSTALL.md", "Set up a secure cluster")?;
+    let commands = commands("docs/operate/INSTALL.md", "Set up a secure cluster")?;
     assert!(commands.len() <= 8, "{commands:?}");
     let replicas = map_ports("127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420", ports::free_in_a_row(PORT_COUNT)?)?;
     // The database host shares no file or variable with the workstation.
@@ -104,19 +104,19 @@ async fn a_secure_cluster_with_a_database_and_a_login_takes_eight_commands() -> 
 #[ignore = "area tier"]
 async fn tutorial_runs_in_order() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
-    let page = Page::parse(&read(&root()?.join("docs/TUTORIAL.md"))?);
+    let page = Page::parse(&read(&root()?.join("docs/START.md"))?);
     ensure!(page.blocks.iter().any(|block| block.language == "text"), "the tutorial has no results to check");
     let first_port = ports::free_in_a_row(PORT_COUNT)?;
     let mut shell = Shell::start()?;
     let mut blocks = page.blocks.iter().peekable();
     while let Some(Block { line, language, text }) = blocks.next() {
-        ensure!(language == "sh", "docs/TUTORIAL.md:{line}: expected an sh block, found {language:?}");
+        ensure!(language == "sh", "docs/START.md:{line}: expected an sh block, found {language:?}");
         let script = map_database(&map_ports(text, first_port)?, &database);
         let outcome = match blocks.next_if(|next| next.language == "text") {
             Some(result) => shell.await_result(&script, &result.text),
             None => shell.run(&script),
         };
-        outcome.with_context(|| format!("docs/TUTORIAL.md:{line}:\n{script}{}", shell.logs()))?;
+        outcome.with_context(|| format!("docs/START.md:{line}:\n{script}{}", shell.logs()))?;
     }
     shell.run("test -z \"$(jobs -pr)\"").context("the tutorial leaves processes running")
 }

@@ -40,7 +40,7 @@ fn issue(node: &Node, who: &str, out: &str) -> anyhow::Result<String> {
 }
 
 impl Deployment {
-    /// Follows docs/KUBERNETES.md. Returns `None` if the test is skipped.
+    /// Follows docs/operate/KUBERNETES.md. Returns `None` if the test is skipped.
     async fn bootstrap() -> anyhow::Result<Option<Self>> {
         let Some(node) = Node::new()? else { return Ok(None) };
         let set = &node.manifests.first("StatefulSet")["spec"];

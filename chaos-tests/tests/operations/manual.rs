@@ -66,6 +66,10 @@ fn mentioned_pages(source: &str) -> Vec<&str> {
 fn broken_links(root: &Path) -> Result<Vec<String>> {
     let (readme, mut broken) = (root.join("README.md"), Vec::new());
     for path in files(root)? {
+        // A release's fixtures name the pages of that release.
+        if path.starts_with(root.join("server/tests/releases")) && !has_extension(&path, "rs") {
+            continue;
+        }
         let bytes = fs::read(&path)?;
         let text = String::from_utf8_lossy(&bytes);
         let errors: Vec<_> = if has_extension(&path, "md") {
@@ -93,8 +97,9 @@ fn broken_links_are_detected() -> Result<()> {
     let page = "# The `a_b` (c)\n## The a_b c\n```sh\n# code\n[ignored](x)\n```\n\
                 ``[ignored](`x)`` [`ok`](#the-a_b-c) [ok](a.md#the-a_b-c-1) [bad](#code)\n[bad]: b.md\n";
     fs::write(dir.path().join("a.md"), page)?;
-    fs::write(dir.path().join("a.rs"), "// See docs/CLI.md. Ignore https://example.com/docs/other.md")?;
-    let expected = ["a.md: #code: no such heading", "a.md: b.md: no such file", "a.rs: docs/CLI.md: no such file"];
+    fs::write(dir.path().join("a.rs"), "// See docs/reference/CLI.md. Ignore https://example.com/docs/other.md")?;
+    let expected =
+        ["a.md: #code: no such heading", "a.md: b.md: no such file", "a.rs: docs/reference/CLI.md: no such file"];
     assert_eq!(broken_links(dir.path())?, expected);
     Ok(())
 }
@@ -162,10 +167,10 @@ fn cli_reference_is_current() -> Result<()> {
         }
     }
     page += &sections;
-    let path = root()?.join("docs/CLI.md");
+    let path = root()?.join("docs/reference/CLI.md");
     if std::env::var_os("UNUM_DOCS_UPDATE").is_some_and(|value| value == "1") {
         fs::write(&path, &page)?;
     }
-    ensure!(read(&path).unwrap_or_default() == page, "docs/CLI.md is out of date; run `{UPDATE_COMMAND}`");
+    ensure!(read(&path).unwrap_or_default() == page, "docs/reference/CLI.md is out of date; run `{UPDATE_COMMAND}`");
     Ok(())
 }

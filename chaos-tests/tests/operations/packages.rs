@@ -31,7 +31,7 @@ fn packaged_manual_has_a_sample_agent_file_and_no_broken_links() -> Result<()> {
     let out = tempfile::tempdir()?;
     let copied = run(&root()?.join("deploy/copy-manual.sh"), &[&out.path().to_string_lossy()], "")?;
     assert_eq!(copied.code, Some(0), "{copied:?}");
-    for name in ["README.md", "docs/SQL.md", "examples/agent.toml", "proto/proto/unum/v1/watch.proto"] {
+    for name in ["README.md", "docs/reference/SQL.md", "examples/agent.toml", "proto/proto/unum/v1/watch.proto"] {
         assert!(out.path().join(name).is_file(), "{name}");
     }
     for page in files(out.path())?.iter().filter(|path| has_extension(path, "md")) {

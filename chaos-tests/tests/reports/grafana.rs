@@ -1,4 +1,4 @@
-//! Runs the queries of `deploy/grafana/fleet.json` over the MySQL protocol, as the user of docs/GRAFANA.md.
+//! Runs the queries of `deploy/grafana/fleet.json` over the MySQL protocol, as the user of docs/databases/GRAFANA.md.
 //!
 //! Grafana is not involved: the test expands its macros and variables.
 
@@ -65,7 +65,7 @@ async fn fleet_dashboard_shows_a_lock_queue_in_postgres() -> Result<()> {
     shell.run(&format!("export UNUM_ENDPOINTS={} UNUM_CERTS='{}'", cluster.member(1).addr, certs.display()))?;
     shell.run(&format!("echo \"{agent}\" >agent.toml; unum agent --config agent.toml >agent.log 2>&1 &"))?;
 
-    let page = Page::parse(&read(&root()?.join("docs/GRAFANA.md"))?);
+    let page = Page::parse(&read(&root()?.join("docs/databases/GRAFANA.md"))?);
     let mut examples = page.blocks.iter().filter(|block| block.language == "sql").map(|block| &block.text);
     shell.output(&format!("unum sql <<'END'\n{}END", examples.next().context("the page creates no user")?))?;
     let address = cluster.member(1).mysql_addr.replace(':', " -P ");

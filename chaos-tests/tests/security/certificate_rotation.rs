@@ -142,7 +142,7 @@ async fn password_user_can_read_status_and_take_a_backup_without_quorum() -> any
     Ok(())
 }
 
-/// Follows docs/SECURITY.md. Restarts force new handshakes at every step.
+/// Follows docs/operate/SECURITY.md. Restarts force new handshakes at every step.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn the_ca_is_rotated_one_replica_at_a_time() -> anyhow::Result<()> {

@@ -141,7 +141,7 @@ async fn cluster_id(cluster: &Cluster) -> u64 {
     status.cluster_id.expect("the cluster is bootstrapped").get()
 }
 
-/// Uses the commands from docs/SECURITY.md.
+/// Uses the commands from docs/operate/SECURITY.md.
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_authenticates_with_a_node_certificate() -> anyhow::Result<()> {
     let (cluster, authority) = Cluster::start_secured(1).await?;

@@ -27,7 +27,7 @@ fn newcomer(dir: &Path, id: &str, address: &str, at: &str, token: &str) -> anyho
     Ok(args.iter().chain(&more).map(|arg| (*arg).to_owned()).collect())
 }
 
-/// Uses the commands from docs/SECURITY.md.
+/// Uses the commands from docs/operate/SECURITY.md.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
@@ -105,7 +105,7 @@ async fn replica_enrolls_and_joins_with_only_a_token() -> anyhow::Result<()> {
     until("credentials from the revoked replica are rejected", is_out).await
 }
 
-/// Uses the commands from docs/SECURITY.md, and kills the leader between two enrollments.
+/// Uses the commands from docs/operate/SECURITY.md, and kills the leader between two enrollments.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn agent_enrollment_respects_the_token_use_limit() -> anyhow::Result<()> {

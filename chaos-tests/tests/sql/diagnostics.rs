@@ -120,10 +120,10 @@ fn code_reference_is_current() -> Result<()> {
         let level = format!("{:?}", code.level()).to_lowercase();
         page += &format!("| `{}` | {level} | {meaning} |\n", code.as_str());
     }
-    let path = root()?.join("docs/CODES.md");
+    let path = root()?.join("docs/reference/CODES.md");
     if std::env::var_os("UNUM_DOCS_UPDATE").is_some_and(|value| value == "1") {
         std::fs::write(&path, &page)?;
     }
-    ensure!(read(&path)? == page, "docs/CODES.md is out of date; rerun with UNUM_DOCS_UPDATE=1");
+    ensure!(read(&path)? == page, "docs/reference/CODES.md is out of date; rerun with UNUM_DOCS_UPDATE=1");
     Ok(())
 }

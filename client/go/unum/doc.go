@@ -1,5 +1,5 @@
 // Package unum publishes a program's in-memory tables to a Unum cluster, applies the cluster's settings to it, and
-// follows queries. docs/GO.md in Unum's repository is the manual.
+// follows queries. docs/reference/GO.md in Unum's repository is the manual.
 //
 //	level := unum.NewSetting("log.level", "info").OneOf("debug", "info", "warn")
 //	config := unum.Config{Endpoints: []string{"127.0.0.1:7400"}, Type: "web", ID: "web_1"}

@@ -8,7 +8,8 @@ import (
 	"unum.invalid/unum.git/client/go/internal/transport"
 )
 
-// Code is the kind of an error or a warning. docs/CODES.md lists those of the cluster, and releases can add more.
+// Code is the kind of an error or a warning. docs/reference/CODES.md lists those of the cluster, and releases can add
+// more.
 type Code string
 
 // The codes that the SDK assigns itself.

@@ -58,7 +58,7 @@ func formatValue[T SettingValue](typed T) string {
 	}
 }
 
-// parseValue accepts the forms in docs/PROTOCOL.md. It fails with a remedy, which does not repeat the text.
+// parseValue accepts the forms in docs/reference/PROTOCOL.md. It fails with a remedy, which does not repeat the text.
 func parseValue[T SettingValue](text string) (typed T, err error) {
 	value := reflect.ValueOf(&typed).Elem()
 	switch _, isDuration := any(typed).(time.Duration); {

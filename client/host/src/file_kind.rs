@@ -100,7 +100,9 @@ impl FileKind {
                 let remedy = format!("decompress it first with `{command}`");
                 return Invalid::new(format!("the input is {format}-compressed"), remedy);
             }
-            Self::Backup => ("a Unum backup", "restore it into a new cluster with `unumd restore` (docs/BACKUP.md)"),
+            Self::Backup => {
+                ("a Unum backup", "restore it into a new cluster with `unumd restore` (docs/operate/BACKUP.md)")
+            }
             Self::Tar => ("a tar archive", "extract it first with `tar -xf`"),
             Self::Pem => ("a certificate or key", "connect with --certs DIR, a directory from `unum cert issue`"),
             Self::Token => {

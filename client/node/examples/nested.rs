@@ -1,5 +1,5 @@
 //! Publishes a struct with a time, a list and a map, one that has only `Serialize`, and one with counters.
-//! docs/SDK.md quotes it.
+//! docs/reference/SDK.md quotes it.
 //!
 //! `UNUM_ENDPOINTS=127.0.0.1:7400 cargo run -p unum-node --example nested`
 

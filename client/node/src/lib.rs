@@ -19,7 +19,7 @@
 //! ```
 //!
 //! A [`Node`] has its own threads, so it works with any async runtime, or none. It logs through `tracing`. The guide is
-//! `docs/SDK.md`.
+//! `docs/reference/SDK.md`.
 //!
 //! This crate has a stable API and builds without Arrow. [`Node::follow`] and [`Node::query`] read the cluster.
 //! For other statements and large results, use `unum-client`.

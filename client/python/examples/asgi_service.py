@@ -1,4 +1,4 @@
-"""A Starlette service with a setting. FastAPI takes the same lifespan. docs/PYTHON.md quotes it.
+"""A Starlette service with a setting. FastAPI takes the same lifespan. docs/reference/PYTHON.md quotes it.
 
 Run `uvicorn --workers 4 asgi_service:app` in this directory.
 """

@@ -1,4 +1,4 @@
-"""A Celery worker with a setting. docs/PYTHON.md quotes it.
+"""A Celery worker with a setting. docs/reference/PYTHON.md quotes it.
 
 Set CELERY_BROKER_URL, and run `celery -A celery_service worker` in this directory.
 """

@@ -28,7 +28,7 @@ def test_package_installs_from_a_path_with_the_product_version(tmp_path):
 
 
 def test_manual_example_runs(endpoint, certs):
-    example = re.search(r"```python\n(.*?)```", (PACKAGE / "../../docs/PYTHON.md").read_text(), re.DOTALL)[1]
+    example = re.search(r"```python\n(.*?)```", (PACKAGE / "../../docs/reference/PYTHON.md").read_text(), re.DOTALL)[1]
     example = example.replace('"127.0.0.1:7401"', f"{endpoint!r}, certs={certs!r}")
     output = subprocess.check_output([sys.executable, "-Bc", example], cwd=PACKAGE / "src", text=True)
     assert output.splitlines() == re.findall("  # (.*)", example)

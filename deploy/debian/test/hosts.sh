@@ -135,7 +135,7 @@ upgrade() {
     local before after pids='systemctl show --property MainPID --value unumd'
     on "$1" "sudo sed -i '/^Package: unum/,/^\$/s/^Version: .*/&~old/' /var/lib/dpkg/status"
     before=$(on "$1" "$pids")
-    follow "$1" docs/UPGRADES.md "Rolling upgrade" 2 "s/apt install/& --yes/; $2"
+    follow "$1" docs/operate/UPGRADES.md "Rolling upgrade" 2 "s/apt install/& --yes/; $2"
     after=$(on "$1" "$pids")
     [ "$after" != "$before" ] || fail "the upgrade did not restart the replica"
 }

@@ -25,7 +25,7 @@ expect_monitoring() {
 step "install"
 create 1
 boot 1
-follow 1 docs/INSTALL.md "Build packages" 2 's/apt install/& --yes/' >/dev/null
+follow 1 docs/operate/INSTALL.md "Build packages" 2 's/apt install/& --yes/' >/dev/null
 for unit in unumd unum-agent; do
     attempt 1 1 "systemctl is-enabled $unit"
     on 1 "systemd-analyze security --threshold=30 $unit | tail -n 1"
@@ -75,7 +75,7 @@ printed 'No such file'
 printed 'has its own /tmp'
 attempt 1 0 'sudo UNUM_DB_PASSWORD=hush unum database add redis+unix:///run/cache/group.sock'
 on 1 'sudo sed -i "/group.sock.password/c password = { credential = \"cache\" }" /var/lib/unum-agent/agent.toml'
-follow 1 docs/INSTALL.md "Check the agent's access" 1 >/dev/null
+follow 1 docs/operate/INSTALL.md "Check the agent's access" 1 >/dev/null
 printed '^redis/db1__group .*: 7\.'
 did_not_print 'Permission denied|permissions'
 on 1 'sudo unum database remove db1__group'
@@ -100,8 +100,8 @@ on 1 'sudo unum database add "postgres:///?host=/run/postgresql&user=unum-agent"
 
 step "back up and restore"
 on 1 'printf "answer\n42\n" | unum push --node-type test --id test_1 --table kept --file -'
-follow 1 docs/BACKUP.md "Create a backup" 1
-for number in 1 2; do follow 1 docs/BACKUP.md "Restore a backup" $number "$LOOPBACK"; done
+follow 1 docs/operate/BACKUP.md "Create a backup" 1
+for number in 1 2; do follow 1 docs/operate/BACKUP.md "Restore a backup" $number "$LOOPBACK"; done
 on 1 'sudo unumd check --data-dir /var/lib/unum.old >/dev/null'
 attempt 1 0 'sudo find /var/lib/unum /var/lib/unum.old /var/lib/unum-agent -user root'
 did_not_print .
@@ -109,16 +109,16 @@ on 1 'sudo touch /root/kept && sudo -u unum ln -sf /root/kept /var/lib/unum.old/
 on 1 '! sudo unumd check --data-dir /var/lib/unum.old 2>&1' >"$WORK/output"
 printed 'LOCK does not lead to'
 on 1 'sudo test ! -s /root/kept'
-follow 1 docs/BACKUP.md "Restore a backup" 3
+follow 1 docs/operate/BACKUP.md "Restore a backup" 3
 expect 42 'SELECT answer FROM cluster_kept'
 expect_nodes "$NODES"
 attempt 1 35 'curl --silent https://127.0.0.1:7401/'
 eventually on 1 'sudo journalctl --priority warning --unit unumd | grep " WARN "'
 
 step "upgrade"
-follow 1 docs/UPGRADES.md "Rolling upgrade" 1
+follow 1 docs/operate/UPGRADES.md "Rolling upgrade" 1
 upgrade 1 "$LOOPBACK" >/dev/null
-follow 1 docs/UPGRADES.md "Rolling upgrade" 3
+follow 1 docs/operate/UPGRADES.md "Rolling upgrade" 3
 
 step "reboot"
 reboot_hosts 1
@@ -126,7 +126,7 @@ expect_monitoring $EPOCHSECONDS
 expect 42 'SELECT answer FROM cluster_kept'
 
 step "remove"
-follow 1 docs/INSTALL.md "Remove the packages" 1 's/apt purge/& --yes/' >/dev/null
+follow 1 docs/operate/INSTALL.md "Remove the packages" 1 's/apt purge/& --yes/' >/dev/null
 attempt 1 1 'pgrep --list-full ^unum'
 attempt 1 0 'sudo find /etc /usr/bin -name "unum*"'
 did_not_print .

@@ -48,7 +48,7 @@ impl Application for Databases {
             "statements_summary_history" => ", which only TiDB does: use totals('statements_summary', from, to)",
             "metrics" => ", which needs a Prometheus endpoint or TiDB: for a database's counters, read cluster_status",
             _ if table.starts_with("pd_") || table.starts_with("tidb_") => {
-                ": add a TiDB cluster (see docs/TIDB-SETUP.md)"
+                ": add a TiDB cluster (see docs/databases/TIDB-SETUP.md)"
             }
             _ if view.has_table(DEFAULT_SCHEMA, "cluster_sources") => {
                 ": if a database should have rows, see SELECT node_id, message, unavailable FROM cluster_sources"

@@ -183,7 +183,7 @@ impl From<DataFusionError> for Error {
                     tracing::warn!(error = %error.strip_backtrace(), "failed to plan statement");
                     Self::Invalid(
                         "the statement uses an unsupported construct; split it into derived tables or WITH \
-                         clauses (see docs/SQL.md)"
+                         clauses (see docs/reference/SQL.md)"
                             .into(),
                     )
                 }

@@ -83,7 +83,7 @@ const WINDOW_NOT_ALLOWED: &str =
     "a window function is not allowed here; compute it in a derived table, and filter outside";
 const NESTED_CALLS: &str =
     "aggregate and window function calls cannot be nested; compute the inner call in a derived table";
-const USE_MYSQL_SYNTAX: &str = "rewrite it with the MySQL syntax and functions in docs/SQL.md";
+const USE_MYSQL_SYNTAX: &str = "rewrite it with the MySQL syntax and functions in docs/reference/SQL.md";
 
 /// Rephrases a DataFusion message in SQL terms. Returns `None` if that is not possible.
 pub(crate) fn in_sql(message: &str) -> Option<String> {
@@ -174,7 +174,10 @@ mod tests {
             ("Schema error: Int64(1) + Utf8(\"a (b\") is no condition", Some("1 + \"a (b\" is no condition")),
             (
                 "Unsupported ast node JsonTable { span: Span(Location(1,2)) }",
-                Some("JSON TABLE is not supported; rewrite it with the MySQL syntax and functions in docs/SQL.md"),
+                Some(
+                    "JSON TABLE is not supported; rewrite it with the MySQL syntax and functions in \
+                     docs/reference/SQL.md",
+                ),
             ),
             ("Physical plan does not support logical expression ScalarSubquery(<subquery>)", None),
             ("Error during planning: no. This issue was likely caused by a bug in DataFusion", Some("no")),

@@ -364,7 +364,7 @@ fn unary(op: UnaryOperator, expr: Expr) -> Result<Expr, Error> {
         UnaryOperator::BitwiseNot => operator(Operator::BitNot, vec![expr]),
         other => {
             return Err(Error::Invalid(format!(
-                "operator {other} is not supported; use MySQL's operators and functions (see docs/SQL.md)"
+                "operator {other} is not supported; use MySQL's operators and functions (see docs/reference/SQL.md)"
             )));
         }
     })

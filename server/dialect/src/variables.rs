@@ -457,7 +457,7 @@ pub fn kept(name: &str, value: Setting) -> Result<String, Error> {
         },
         AcceptedValues::Number => match value.parse::<u64>() {
             Ok(number) => Ok(number.to_string()),
-            Err(_) => Err(refused("expected a non-negative integer without a unit (see docs/SQL.md)")),
+            Err(_) => Err(refused("expected a non-negative integer without a unit (see docs/reference/SQL.md)")),
         },
         AcceptedValues::Modes => modes::kept(&value).map_err(|remedy| refused(&remedy)),
         AcceptedValues::Checked(check) => check(&value).map(|()| value.clone()).map_err(|remedy| refused(&remedy)),

@@ -1,4 +1,5 @@
-//! Export: converts a block to plain Parquet files for other tools. `docs/EXPORT.md` specifies paths and columns.
+//! Export: converts a block to plain Parquet files for other tools. `docs/reference/EXPORT.md` specifies paths and
+//! columns.
 //!
 //! A file covers consecutive samples that share a UTC date and a schema version. Its name depends only on the first of
 //! them, so exporting an unfinished block again replaces its files.

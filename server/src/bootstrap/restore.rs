@@ -36,7 +36,7 @@ use crate::config::{Flags, PEER_PORT, parse_members};
 const US_PER_REVISION: i64 = 100;
 
 const NEEDS_CERTIFICATES: &str =
-    "note: serving other hosts requires certificates (docs/SECURITY.md#enable-mtls-on-an-existing-cluster)\n";
+    "note: serving other hosts requires certificates (docs/operate/SECURITY.md#enable-mtls-on-an-existing-cluster)\n";
 
 /// The first replica of a new group. Others join it.
 #[derive(Debug, Clone)]
@@ -184,7 +184,7 @@ pub(crate) fn reject_format_1(flags: &Flags) -> Result<(), Invalid> {
     let own = listed.or_else(|| flags.advertise.clone()).unwrap_or_else(|| flags.listen.to_string());
     let own = if own.ends_with(&format!(":{}", flags.listen.port())) { peer_address(&own) } else { own };
     Err(Invalid::new(
-        format!("{dir} has data format 1 and must be imported (docs/UPGRADES.md)"),
+        format!("{dir} has data format 1 and must be imported (docs/operate/UPGRADES.md)"),
         format!(
             "stop all replicas, then run on one of them: unumd recover --data-dir {dir} --new-cluster --to {dir}.new \
              --id {id} --initial-cluster {id}={own}"
@@ -349,7 +349,7 @@ fn hold_changes(state: &mut State) -> String {
     let ids = changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     format!(
         "warning: the backup has open or enforced configuration changes ({ids}), which may be older than the nodes' \
-         settings; each is held until you run RESUME CHANGE id (docs/BACKUP.md#after-a-restore)\n"
+         settings; each is held until you run RESUME CHANGE id (docs/operate/BACKUP.md#after-a-restore)\n"
     )
 }
 
@@ -385,7 +385,7 @@ fn restored_values(state: &State) -> String {
     }
     format!(
         "warning: programs that reach this cluster return to the backup's settings; repeat any later SET CONFIG before \
-         they do (docs/BACKUP.md#settings-in-memory):\n{lines}"
+         they do (docs/operate/BACKUP.md#settings-in-memory):\n{lines}"
     )
 }
 

@@ -234,7 +234,7 @@ async fn recover(args: RecoverArgs) -> anyhow::Result<()> {
         writeln!(std::io::stdout(), "{}", survey.found(&replica).await?)?;
     } else {
         let next = "nothing was changed; if a quorum is permanently lost, add --new-cluster --to NEW_DIR --id ID \
-                    --initial-cluster ID=HOST:7402 (docs/BACKUP.md#disaster-recovery-after-quorum-loss)";
+                    --initial-cluster ID=HOST:7402 (docs/operate/BACKUP.md#disaster-recovery-after-quorum-loss)";
         writeln!(std::io::stderr(), "note: {next}")?;
     }
     Ok(())

@@ -78,7 +78,7 @@ fn network(text: &str) -> Result<IpNet, String> {
 #[derive(Debug, Args)]
 pub(super) struct ServeArgs {
     /// Replica ID. Must be listed in --initial-cluster or, with --join, never have been used. Defaults to 1 with
-    /// --single. With "auto", the replica obtains an ID and manages its own membership; see docs/KUBERNETES.md.
+    /// --single. With "auto", the replica obtains an ID and manages its own membership; see docs/operate/KUBERNETES.md.
     #[arg(long, value_name = "ID|auto", value_parser = parse_id, required_unless_present_any = ["single", "config"])]
     pub(super) id: Option<Id>,
     /// Data directory. Created if it does not exist.
@@ -124,7 +124,7 @@ pub(super) struct ServeArgs {
     #[arg(long, value_name = "FILE|syslog")]
     pub(super) audit_log: Option<String>,
     /// Certificate directory created by `unum cert issue`. Enables TLS and authentication: replicas and agents need a
-    /// certificate, and users need a certificate or a password. See docs/SECURITY.md.
+    /// certificate, and users need a certificate or a password. See docs/operate/SECURITY.md.
     #[arg(long, value_name = "DIR")]
     pub(super) certs: Option<PathBuf>,
     /// With --id auto, the CA directory from which the replica issues its own certificates. Enables TLS and
@@ -153,7 +153,7 @@ pub(super) struct ServeArgs {
     /// addresses, localhost and this host's name are always accepted.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(super) http_hosts: Vec<String>,
-    /// TOML file with server settings and default values for these flags. See docs/SETTINGS.md.
+    /// TOML file with server settings and default values for these flags. See docs/operate/SETTINGS.md.
     #[arg(long)]
     pub(super) config: Option<PathBuf>,
     /// Reload the --config file whenever it changes, not only on SIGHUP.

@@ -73,7 +73,7 @@ macro_rules! settings {
             }
         )*
 
-        /// All settings. See docs/SETTINGS.md for details.
+        /// All settings. See docs/operate/SETTINGS.md for details.
         pub(super) static SETTINGS: &[Setting] = &[$($(Setting {
             key: concat!(stringify!($section), ".", stringify!($name)),
             dynamic: settings!(@$change),
@@ -172,7 +172,7 @@ impl File {
             invalid(format!("cannot be read: {e}"), remedy)
         })?;
         toml::from_str(&text).map_err(|e| {
-            let remedy = "see docs/SETTINGS.md or ALERTS.md for the valid keys";
+            let remedy = "see docs/operate/SETTINGS.md or ALERTS.md for the valid keys";
             invalid(format!("is not valid: {}", without_secrets(e, &text)), remedy)
         })
     }

@@ -317,7 +317,8 @@ fn certificates(
         return match listeners.into_iter().find(|(_, addr)| !addr.ip().is_loopback()) {
             Some((flag, addr)) if !flags.insecure => Err(Invalid::new(
                 format!("{flag} {addr} is reachable from other hosts, but authentication is disabled"),
-                "listen on 127.0.0.1, or create certificates with `unum setup` and pass --certs DIR (docs/SECURITY.md)",
+                "listen on 127.0.0.1, or create certificates with `unum setup` and pass --certs DIR \
+                 (docs/operate/SECURITY.md)",
             )),
             _ => Ok(None),
         };
@@ -336,7 +337,7 @@ fn certificates(
         return Err(Invalid::new(
             format!("--certs: {} is a file, not a directory", dir.display()),
             "specify the whole directory from `unum setup` or `unum cert issue`; for your own certificates, see \
-             docs/SECURITY.md#use-an-external-ca",
+             docs/operate/SECURITY.md#use-an-external-ca",
         ));
     }
     let certificates = Certificates::read(dir).map_err(|wrong| of_flag("--certs", wrong))?;

@@ -14,7 +14,7 @@ use super::options::{Options, timing};
 
 fn find(key: &str) -> Result<&'static Setting, Invalid> {
     let found = SETTINGS.iter().find(|setting| setting.key == key);
-    found.ok_or_else(|| Invalid::new(format!("unknown replica setting {key}"), "see docs/SETTINGS.md"))
+    found.ok_or_else(|| Invalid::new(format!("unknown replica setting {key}"), "see docs/operate/SETTINGS.md"))
 }
 
 /// Applies overrides to a copy of `file`. Fails if one is outside its SQL range or the result is inconsistent.
@@ -37,7 +37,8 @@ fn with_one(file: &File, key: &str, value: &str) -> Result<File, Invalid> {
         return Err(Invalid::new(
             format!("{key} = {value} is out of range"),
             format!(
-                "SET CONFIG accepts {least} {most}; see docs/SETTINGS.md for the values allowed in the --config file"
+                "SET CONFIG accepts {least} {most}; see docs/operate/SETTINGS.md for the values allowed in the \
+                 --config file"
             ),
         ));
     }
@@ -45,7 +46,8 @@ fn with_one(file: &File, key: &str, value: &str) -> Result<File, Invalid> {
 }
 
 fn replaced(file: &File, key: &str, value: &str) -> Result<File, Invalid> {
-    let invalid = |why: String| Invalid::new(format!("{key} = {value:?} is not valid: {why}"), "see docs/SETTINGS.md");
+    let invalid =
+        |why: String| Invalid::new(format!("{key} = {value:?} is not valid: {why}"), "see docs/operate/SETTINGS.md");
     let number: i64 = value.parse().map_err(|_| invalid("expected an integer".into()))?;
     let mut table = toml::Table::try_from(file).map_err(|e| invalid(e.to_string()))?;
     let (section, name) = key.split_once('.').unwrap_or((key, ""));
@@ -260,8 +262,8 @@ mod tests {
     #[test]
     fn the_file_in_the_docs_has_every_setting_with_its_default() {
         let docs = std::path::Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo"))
-            .join("../docs/SETTINGS.md");
-        let docs = std::fs::read_to_string(docs).expect("docs/SETTINGS.md");
+            .join("../docs/operate/SETTINGS.md");
+        let docs = std::fs::read_to_string(docs).expect("docs/operate/SETTINGS.md");
         let file = docs.split("```toml\n").nth(1).and_then(|block| block.split("```").next()).expect("a TOML block");
         assert_eq!(values(&toml::from_str(file).expect("legal")), values(&File::default()));
         for (key, _) in values(&File::default()) {

@@ -64,7 +64,7 @@ impl Options {
             tracing::info!(
                 "--single has no effect, because --data-dir belongs to a cluster of {} replicas; to shrink it, run \
                  `unum member remove ID` while it has a quorum; if the others are permanently lost, see `unumd \
-                 recover` in docs/BACKUP.md",
+                 recover` in docs/operate/BACKUP.md",
                 members.len()
             );
         }
@@ -74,7 +74,7 @@ impl Options {
             if !unknown.is_empty() {
                 tracing::warn!(
                     "--initial-cluster does not add {} to the existing cluster in --data-dir; start each new replica \
-                     with --join instead, then run `unum member promote ID` (docs/CLUSTERING.md#add-a-replica)",
+                     with --join instead, then run `unum member promote ID` (docs/operate/CLUSTERING.md#add-a-replica)",
                     listed(unknown)
                 );
             }

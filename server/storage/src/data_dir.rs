@@ -369,7 +369,7 @@ fn read_identity(store: &Store, path: &Path, formats: RangeInclusive<u32>) -> Re
             path,
             format!(
                 "it has format version {version}, but this unumd supports {} to {}; run the version that wrote it \
-                 (docs/UPGRADES.md)",
+                 (docs/operate/UPGRADES.md)",
                 format::SUPPORTED.start(),
                 format::SUPPORTED.end(),
             ),

@@ -130,7 +130,8 @@ impl StoreKey {
                 dir,
                 "it has no store-key file: either it was created without --key-file, or the file is lost and the data \
                  is unreadable; if it was never encrypted, omit --key-file; encryption can only be enabled on a new \
-                 directory, so otherwise replace this replica with a new one (docs/CLUSTERING.md#replace-a-failed-replica)",
+                 directory, so otherwise replace this replica with a new one \
+                 (docs/operate/CLUSTERING.md#replace-a-failed-replica)",
             )),
             (None, Some(key_file)) => {
                 let drawn = Self::drawn();

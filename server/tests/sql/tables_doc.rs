@@ -1,4 +1,4 @@
-//! Verifies that `docs/TABLES.md`, which is generated from the table definitions, is up to date.
+//! Verifies that `docs/reference/TABLES.md`, which is generated from the table definitions, is up to date.
 //!
 //! `UNUM_DOCS_UPDATE=1` regenerates it.
 
@@ -52,7 +52,7 @@ Each pushed table `T` can be queried under three names:
 |---|---|---|
 | node_type | TEXT | Type of the node that pushed the row |
 | node_id | TEXT | ID of the node that pushed the row |
-| status | TEXT | Status of the node: up, stale, stopped or down. Also stale if only this table [cannot be collected](SOURCES.md#source-health). |
+| status | TEXT | Status of the node: up, stale, stopped or down. Also stale if only this table [cannot be collected](../databases/SOURCES.md#source-health). |
 | collected_at | TIMESTAMP | Time at which the node last collected the row (node clock) |
 | received_at | TIMESTAMP | Time at which the leader last received the row (leader clock); may lag by a few seconds for unchanged rows |
 | revision | BIGINT UNSIGNED | Revision at which the row became visible |
@@ -82,7 +82,7 @@ fn document() -> String {
         section(&mut out, table.name, table.comment, table.columns);
     }
     out.push_str(
-        "\n## Database tables\nSee [Sources](SOURCES.md) for the tables that each source fills and the privileges it requires.\n",
+        "\n## Database tables\nSee [Sources](../databases/SOURCES.md) for the tables that each source fills and the privileges it requires.\n",
     );
     section(&mut out, CONFIG.name, CONFIG.comment, CONFIG.columns);
     for table in sources::tables::current::ALL {
@@ -123,21 +123,23 @@ fn document() -> String {
 
 #[test]
 fn the_reference_of_tables_is_up_to_date() {
-    let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo")).join("../docs/TABLES.md");
+    let path =
+        Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo")).join("../docs/reference/TABLES.md");
     let document = document();
     if std::env::var_os("UNUM_DOCS_UPDATE").is_some() {
         std::fs::write(&path, &document).unwrap();
     }
     let written = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(written == document, "docs/TABLES.md is out of date; rerun with UNUM_DOCS_UPDATE=1");
+    assert!(written == document, "docs/reference/TABLES.md is out of date; rerun with UNUM_DOCS_UPDATE=1");
 }
 
-/// The headings that enclose the table of statements in docs/SQL.md.
+/// The headings that enclose the table of statements in docs/reference/SQL.md.
 const STATEMENTS: [&str; 2] = ["## Statements\n\n", "\n## Parameters"];
 
 #[test]
 fn the_table_of_statements_is_up_to_date() {
-    let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo")).join("../docs/SQL.md");
+    let path =
+        Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").expect("set by Cargo")).join("../docs/reference/SQL.md");
     let written = std::fs::read_to_string(&path).unwrap();
     let start = written.find(STATEMENTS[0]).expect("the head of the table") + STATEMENTS[0].len();
     let end = start + written[start..].find(STATEMENTS[1]).expect("the end of the table");
@@ -146,7 +148,7 @@ fn the_table_of_statements_is_up_to_date() {
         std::fs::write(&path, format!("{}{made}{}", &written[..start], &written[end..])).unwrap();
         return;
     }
-    assert!(written[start..end] == made, "docs/SQL.md is out of date; rerun with UNUM_DOCS_UPDATE=1");
+    assert!(written[start..end] == made, "docs/reference/SQL.md is out of date; rerun with UNUM_DOCS_UPDATE=1");
 }
 
 /// A note printed below the table of statements.

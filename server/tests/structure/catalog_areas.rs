@@ -1,4 +1,4 @@
-//! The order of the catalog's areas. `docs/ARCHITECTURE.md` describes them.
+//! The order of the catalog's areas. `docs/design/ARCHITECTURE.md` describes them.
 
 use std::path::Path;
 

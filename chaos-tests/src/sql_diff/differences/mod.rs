@@ -84,7 +84,7 @@ pub const DIFFERENCES: &[Difference] = &[
     // Strings.
     differs(&[&["CHARSET", "COERCIBILITY", "COLLATE", "SOUNDEX", "SOUNDS LIKE"]], When::Always, "MariaDB has other character set names, coercibilities and collations, and its SOUNDEX includes non-ASCII letters"),
     differs(&[&["MONTHNAME", "DAYNAME", "GET_FORMAT", "REPLACE"]], When::Inside, "day and month names compare bytewise, and a NULL replacement gives NULL; when they are nested, MariaDB ignores case and loses the format or the NULL"),
-    refused(&[&["LPAD", "RPAD", "REPEAT", "SPACE", "WEIGHT_STRING"]], "see docs/SQL.md: a function's result size is limited, and strings compare bytewise"),
+    refused(&[&["LPAD", "RPAD", "REPEAT", "SPACE", "WEIGHT_STRING"]], "see docs/reference/SQL.md: a function's result size is limited, and strings compare bytewise"),
     differs(&[], When::DecodedAsLatin1, "MariaDB decodes a string as latin1 when it is combined with a number"),
     // Statements.
     differs(&[&["UNION", "UNION ALL", "EXCEPT", "EXCEPT ALL", "INTERSECT", "INTERSECT ALL"]], When::SameShown, "when combined with strings, a double keeps all its digits, and a temporal value keeps its type's precision"),

@@ -18,7 +18,7 @@ async fn protocol_walk_through_prints_what_the_manual_shows() -> Result<()> {
         return Ok(());
     }
     let (cluster, mut shell) = (Cluster::start(1).await?, Shell::start()?);
-    let page = read(&root()?.join("docs/PROTOCOL.md"))?;
+    let page = read(&root()?.join("docs/reference/PROTOCOL.md"))?;
     let section = page.split("\n## ").find(|section| section.starts_with("Walk-through")).context("no section")?;
     let (mut printed, mut shown) = (String::new(), String::new());
     for block in Page::parse(section).blocks {

@@ -38,8 +38,13 @@ fn code_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
     let root = root()?;
     let examples = EXAMPLES.iter().map(|path| Ok(unindented(&read(&root.join(path))?))).collect::<Result<Vec<_>>>()?;
     // The Python package's own tests run the first block of its page.
-    let pages =
-        [("README.md", 0), ("docs/SDK.md", 0), ("docs/FOLLOW.md", 0), ("docs/SERVICES.md", 0), ("docs/PYTHON.md", 1)];
+    let pages = [
+        ("README.md", 0),
+        ("docs/reference/SDK.md", 0),
+        ("docs/reference/LIVE-QUERIES.md", 0),
+        ("docs/reference/SERVICES.md", 0),
+        ("docs/reference/PYTHON.md", 1),
+    ];
     for (page, skipped) in pages {
         let mut blocks = Page::parse(&read(&root.join(page))?).blocks.split_off(skipped);
         // The workspace does not have aws-lc-rs, so only `.ci/outside` can compile the line that installs it.
@@ -71,14 +76,14 @@ fn sdk_guide_runs_as_written() -> Result<()> {
         let code = map_ports(&read(&package.join("examples").join(name))?, port)?;
         shell.run(&format!("cat >{name} <<'EOF'\n{code}EOF\n"))?;
     }
-    let blocks = Page::parse(&read(&root()?.join("docs/SDK.md"))?).blocks;
+    let blocks = Page::parse(&read(&root()?.join("docs/reference/SDK.md"))?).blocks;
     for (position, block) in blocks.iter().enumerate().filter(|(_, block)| block.language == "sh") {
         let script = map_ports(&block.text, port)?;
         let ran = match blocks.get(position + 1).filter(|next| next.language == "text") {
             Some(result) => shell.await_result(script.trim_end(), &result.text),
             None => shell.run(&script),
         };
-        ran.with_context(|| format!("docs/SDK.md:{}{}", block.line, shell.logs()))?;
+        ran.with_context(|| format!("docs/reference/SDK.md:{}{}", block.line, shell.logs()))?;
     }
     for decode in [example("decode")?, "python3 decode.py".to_owned()] {
         assert_eq!(shell.output(&decode)?, "mail: 15\n", "{decode}");

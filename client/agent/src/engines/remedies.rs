@@ -22,7 +22,7 @@ const CONNECTION_LIMIT: &[&str] =
 
 pub(super) const CA_AS_SERVER: &str = "the server presents a CA certificate as its own, so reissue it with \
     basicConstraints=CA:FALSE and a subjectAltName, and specify its issuer with tls.ca or --tls-ca; see \
-    docs/SOURCES.md#tls";
+    docs/databases/SOURCES.md#tls";
 
 const UNREACHABLE: &str = "check the address and the firewall";
 
@@ -155,7 +155,7 @@ fn common_remedy(why: &SourceError) -> Option<&'static str> {
         _ if is_denied(why) => "grant only the monitoring privileges, which `unum agent --check` prints",
         _ if has(&["not valid for name", "notvalidforname"]) => "use a host name that the server's certificate lists",
         _ if has(&["unknownissuer", "causedasendentity", "badsignature"]) => {
-            "specify the server's CA certificate with tls.ca or --tls-ca; see docs/SOURCES.md#tls"
+            "specify the server's CA certificate with tls.ca or --tls-ca; see docs/databases/SOURCES.md#tls"
         }
         _ if has(&["certificaterequired", "valid client certificate", "unknownca"]) => {
             "set tls.cert and tls.key in agent.toml to a client certificate that the server trusts"
@@ -197,7 +197,7 @@ pub(crate) async fn after_probing(engine: &'static dyn Engine, spec: &SourceSpec
         Some(_) if why.cause == Cause::Own => why.text,
         Some(database) => format!(
             "{why}; try the same address and user in {} on this host, and check the server's log and that its \
-             version is supported (docs/SOURCES.md)",
+             version is supported (docs/databases/SOURCES.md)",
             database.conventions().client
         ),
         None if !engine.has_server() => why.text,

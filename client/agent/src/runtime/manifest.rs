@@ -30,7 +30,7 @@ pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The first line of a file that Unum created or removed the last node from.
 pub(crate) const HEADER: &str =
-    "# The nodes of `unum agent`. Edit this file, or use `unum database`. See docs/SOURCES.md.\n";
+    "# The nodes of `unum agent`. Edit this file, or use `unum database`. See docs/databases/SOURCES.md.\n";
 
 /// The parsed agent configuration file.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -196,7 +196,7 @@ impl File {
 
 /// Describes a parse error with its line number. Omits the line itself, which may contain a password.
 fn describe_parse_error(text: &str, error: &toml::de::Error) -> String {
-    const SEE_MANUAL: &str = "see docs/SOURCES.md for the valid keys";
+    const SEE_MANUAL: &str = "see docs/databases/SOURCES.md for the valid keys";
     let at = error.span().map_or(0, |span| span.start.min(text.len()));
     let number = text.as_bytes()[..at].iter().filter(|byte| **byte == b'\n').count() + 1;
     let line = text.lines().nth(number - 1).unwrap_or_default();

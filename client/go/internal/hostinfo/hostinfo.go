@@ -23,7 +23,7 @@ const (
 	devicesInterval = time.Minute
 )
 
-// Row has the columns of node_info, which docs/TABLES.md describes.
+// Row has the columns of node_info, which docs/reference/TABLES.md describes.
 type Row struct {
 	NodeType, ID, IP, Version string
 

@@ -1,5 +1,5 @@
-// Package pacing decides when a node pushes, retries and fails over. docs/PROTOCOL.md and docs/design/load.md state
-// the rules. It does no I/O, and its callers supply the time.
+// Package pacing decides when a node pushes, retries and fails over. docs/reference/PROTOCOL.md and docs/design/load.md
+// state the rules. It does no I/O, and its callers supply the time.
 package pacing
 
 import (

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// The expected values are those of "Backoff" in docs/PROTOCOL.md, and "Why nodes stay" in docs/design/load.md.
+// The expected values are those of "Backoff" in docs/reference/PROTOCOL.md, and "Why nodes stay" in
+// docs/design/load.md.
 
 var epoch = time.Unix(1_800_000_000, 0)
 

@@ -21,7 +21,7 @@ const (
 	pushbackKey   = "grpc-retry-pushback-ms"
 )
 
-// The codes of docs/CODES.md that the transport assigns itself, and one for a cluster that it cannot reach.
+// The codes of docs/reference/CODES.md that the transport assigns itself, and one for a cluster that it cannot reach.
 const (
 	CodeAuthenticationFailed = "authentication_failed"
 	CodeInternal             = "internal"

@@ -410,7 +410,7 @@ func (x *QueryHeader) GetNodesTotal() uint32 {
 	return 0
 }
 
-// An error or a warning. docs/CODES.md lists the codes. Empty fields and zeros do not apply.
+// An error or a warning. docs/reference/CODES.md lists the codes. Empty fields and zeros do not apply.
 type Diagnostic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Code  string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`

@@ -1,4 +1,4 @@
-"""The pauses between rounds of failed attempts, as docs/PROTOCOL.md specifies them."""
+"""The pauses between rounds of failed attempts, as docs/reference/PROTOCOL.md specifies them."""
 
 import random
 

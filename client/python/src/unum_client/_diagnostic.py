@@ -7,7 +7,7 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Diagnostic:
-    """An error or a warning. Branch on its `code`, which docs/CODES.md lists; its texts may change in any release."""
+    """An error or a warning. Branch on its `code`, which docs/reference/CODES.md lists; its texts may change."""
 
     code: str
     level: str

@@ -14,7 +14,7 @@ use crate::{Connection, print};
 /// The remedy for endpoints that belong to different clusters.
 pub(crate) const CONFLICTING_CLUSTERS: &str = "check --endpoints and --cluster-id, and stop the replicas of an obsolete \
     cluster. Each --single server is its own cluster, as is a restored one: to form one, start the others with --join \
-    and a new --data-dir (docs/CLUSTERING.md#add-a-replica). To repair one member, use `unum member replace`";
+    and a new --data-dir (docs/operate/CLUSTERING.md#add-a-replica). To repair one member, use `unum member replace`";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {

@@ -35,8 +35,8 @@ const PAUSE: Duration = Duration::from_secs(2);
 pub(crate) struct AgentArgs {
     #[command(flatten)]
     connection: Named,
-    /// Agent configuration file that defines this host's nodes and their database sources (see docs/SOURCES.md). It is
-    /// reloaded when it changes and on SIGHUP.
+    /// Agent configuration file that defines this host's nodes and their database sources (see
+    /// docs/databases/SOURCES.md). It is reloaded when it changes and on SIGHUP.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["node_type", "id", "config_file", "config_from", "on_config", "tables"])]
     config: Option<PathBuf>,
     /// Check the cluster, read every source once, print what would be published and what is missing, and exit.
@@ -115,7 +115,9 @@ pub(crate) async fn run(args: AgentArgs, program: &Program) -> Result<(), Error>
         clap::Error::raw(ErrorKind::MissingRequiredArgument, why).exit();
     }
     for flag in host.ignored_with_config().filter(|_| config.is_some()) {
-        tracing::warn!("{flag} is ignored with --config; remove it, and use the file's keys (see docs/SOURCES.md)");
+        tracing::warn!(
+            "{flag} is ignored with --config; remove it, and use the file's keys (see docs/databases/SOURCES.md)"
+        );
     }
     if check && token.is_some() {
         tracing::warn!("--check does not enroll; if this host has no certificate yet, run the agent without --check");

@@ -26,7 +26,7 @@ pub(crate) enum CertCommand {
         authority: PathBuf,
     },
     /// Start a CA rotation: create a new CA for the same cluster. Certificate directories issued by either CA then trust
-    /// both. See docs/SECURITY.md.
+    /// both. See docs/operate/SECURITY.md.
     Rotate {
         /// Directory of the current CA.
         #[arg(long, default_value = "authority")]

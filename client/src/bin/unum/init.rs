@@ -50,7 +50,7 @@ pub(crate) async fn run(InitArgs { admin, connection }: InitArgs) -> Result<(), 
     client.query(&format!("GRANT admin TO '{admin}'")).await?;
     let url = connection.endpoints.iter().find_map(|endpoint| setup::console_url(endpoint));
     print(&format!("log in as {admin} at {}", url.as_deref().unwrap_or("a replica's --http-listen address")))?;
-    print("to make the browser trust the cluster's CA, see docs/SECURITY.md#browser-access")?;
+    print("to make the browser trust the cluster's CA, see docs/operate/SECURITY.md#browser-access")?;
     print("next, run `unum token create --host NAME` for each database host")
 }
 

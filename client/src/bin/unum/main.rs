@@ -69,7 +69,7 @@ struct Cli {
 enum Command {
     /// Run SQL interactively, or from -e, -f or standard input.
     ///
-    /// `WATCH SELECT ...` prints the changes of a result until Ctrl-C; see docs/WATCH.md.
+    /// `WATCH SELECT ...` prints the changes of a result until Ctrl-C; see docs/reference/WATCH.md.
     Sql(sql::SqlArgs),
     Report(report::ReportArgs),
     /// Add, list and remove the databases that this host's agent monitors.
@@ -127,7 +127,7 @@ enum Command {
     Wait(wait::WaitArgs),
     /// Give an AI assistant read-only access over the Model Context Protocol (MCP).
     ///
-    /// The assistant starts this command and uses its standard input and output; see docs/MCP.md.
+    /// The assistant starts this command and uses its standard input and output; see docs/reference/MCP.md.
     Mcp(Connection),
     Bench(bench::BenchArgs),
     /// Print a shell completion script.

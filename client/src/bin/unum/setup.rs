@@ -116,7 +116,7 @@ fn make(args: &SetupArgs) -> Result<Vec<String>, String> {
     if let Some(taken) = taken.first() {
         return Err(format!(
             "{} already exists and setup only creates new clusters; to add a replica to a running one, run `unum \
-             cert issue replica/ID` and `unumd serve --join` (docs/CLUSTERING.md#add-a-replica); to renew a \
+             cert issue replica/ID` and `unumd serve --join` (docs/operate/CLUSTERING.md#add-a-replica); to renew a \
              certificate, run `unum cert issue`; to start over or create another cluster, choose a different {}",
             taken.display(),
             flags.join(" and ")
@@ -202,7 +202,7 @@ fn agent_files(dir: &Path, places: &[ReplicaAddress]) -> Result<String, String> 
     make_dir(dir)?;
     write(dir, &[("unum-agent.service", AGENT_UNIT.to_owned()), ("unum-agent.env", environment)])?;
     Ok(format!(
-        "agents: {} has a systemd unit and its environment file; see docs/INSTALL.md#run-an-agent-with-systemd",
+        "agents: {} has a systemd unit and its environment file; see docs/operate/INSTALL.md#run-an-agent-with-systemd",
         dir.display()
     ))
 }
@@ -221,7 +221,8 @@ fn of_root(args: &SetupArgs, dir: &Path, places: &[ReplicaAddress]) -> Result<()
 fn settings(id: u64, place: &ReplicaAddress, members: &str) -> String {
     let mut replica = Table::new();
     replica.decor_mut().set_prefix(
-        "# Defaults for `unumd serve`; command-line flags override them. For other sections, see docs/SETTINGS.md\n",
+        "# Defaults for `unumd serve`; command-line flags override them. For other sections, see \
+         docs/operate/SETTINGS.md\n",
     );
     for (key, value) in [
         ("id", value(i64::try_from(id).unwrap_or(i64::MAX))),

@@ -15,7 +15,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Wait until a query has no rows, for example until no proxy lists a backend.
 ///
 /// Only a current result counts, which includes every write that was acknowledged before the command started. At the
-/// timeout, it prints the rows that remain and exits with 5. See docs/ROUTING.md.
+/// timeout, it prints the rows that remain and exits with 5. See docs/reference/ROUTING.md.
 #[derive(Debug, Args)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("60s").help("The longest time to wait")))]
 pub(crate) struct WaitArgs {

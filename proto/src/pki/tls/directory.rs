@@ -29,7 +29,7 @@ pub const REPLICAS_AUTHORITY_FILE: &str = "replicas-authority.pem";
 /// The file with the CA certificate for verifying nodes and users. Only replicas need it.
 pub const CLIENTS_AUTHORITY_FILE: &str = "clients-authority.pem";
 
-const ADD_IDENTITIES: &str = "add identities.toml (docs/SECURITY.md#use-an-external-ca)";
+const ADD_IDENTITIES: &str = "add identities.toml (docs/operate/SECURITY.md#use-an-external-ca)";
 
 /// A certificate followed by its intermediate CA certificates.
 pub(super) type Chain = Arc<[CertificateDer<'static>]>;

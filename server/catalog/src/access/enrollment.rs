@@ -59,7 +59,7 @@ impl State {
             // A replica holds the whole catalog and can sign node certificates.
             None => Err(Denied(format!(
                 "{user} may not create enrollment tokens for replicas; this requires the admin role (see \
-                 docs/SECURITY.md)"
+                 docs/operate/SECURITY.md)"
             ))),
         }
     }

@@ -111,9 +111,10 @@ impl Rights {
     /// Names the action and the missing privilege.
     pub fn need(&self, privilege: &Privilege, what: &str) -> Result<(), Denied> {
         match &self.0 {
-            Some(granted) if !self.has(privilege) => {
-                Err(Denied(format!("{} may not {what}; this requires {privilege} (see docs/SECURITY.md)", granted.who)))
-            }
+            Some(granted) if !self.has(privilege) => Err(Denied(format!(
+                "{} may not {what}; this requires {privilege} (see docs/operate/SECURITY.md)",
+                granted.who
+            ))),
             _ => Ok(()),
         }
     }

@@ -5,7 +5,7 @@ const RESPONSE_MIB_MAX = 32;
 /** How long after the server's own deadline the browser gives up. */
 const GRACE_MS = 2000;
 
-/** An error or a warning. docs/CODES.md lists the codes. */
+/** An error or a warning. docs/reference/CODES.md lists the codes. */
 export interface Diagnostic {
   code: string;
   message: string;

@@ -1,4 +1,4 @@
-// Programs that speak the publisher protocol (docs/PROTOCOL.md) with a tab's session.
+// Programs that speak the publisher protocol (docs/reference/PROTOCOL.md) with a tab's session.
 
 import type { Tab } from './tab';
 

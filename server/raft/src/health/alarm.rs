@@ -107,7 +107,7 @@ impl AlarmKind {
         Self::GuardLate,
     ];
 
-    /// The name used in SQL and in `docs/MONITORING.md`.
+    /// The name used in SQL and in `docs/operate/MONITORING.md`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::DiskFull => "disk_full",
@@ -226,7 +226,7 @@ impl fmt::Display for Alarm {
             AlarmKind::PeerLatency => write!(
                 f,
                 "the round trip to another replica takes {value} ms, too long for raft.heartbeat_interval_ms, so \
-                 elections can fail; use the WAN preset (see docs/CLUSTERING.md)"
+                 elections can fail; use the WAN preset (see docs/operate/CLUSTERING.md)"
             ),
             AlarmKind::Overloaded if value == 0 => write!(
                 f,

@@ -356,8 +356,8 @@ impl Group {
         let now = self.voters();
         let mut then = now.clone();
         change(&mut then);
-        let recover =
-            "start them first; if they are permanently lost, see docs/BACKUP.md#disaster-recovery-after-quorum-loss";
+        let recover = "start them first; if they are permanently lost, see \
+                       docs/operate/BACKUP.md#disaster-recovery-after-quorum-loss";
         // Joint consensus needs a quorum of both configurations.
         for (voters, are, remedy) in [(now, "are", recover), (then, "would be", "start or remove them first")] {
             let majority = voters.len() / 2 + 1;

@@ -46,7 +46,7 @@ impl std::fmt::Display for Stop {
                 "replica {replica} is registered with another data directory: this one was wiped or belongs to a \
                  duplicate replica; start it with --join and an unused id, and run `unum member replace {replica} \
                  NEW_ID=HOST:PORT`. If most replicas were wiped, another still has the old cluster's data: recover \
-                 from it (docs/BACKUP.md), or to start over, stop all replicas and give each a new --data-dir"
+                 from it (docs/operate/BACKUP.md), or to start over, stop all replicas and give each a new --data-dir"
             ),
             StopReason::Removed => write!(
                 f,

@@ -24,7 +24,7 @@ const VERSION: u8 = 2;
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
     /// The sender runs an incompatible version.
-    #[error("the message has format version {0}, but this unumd supports {VERSION}; see docs/UPGRADES.md")]
+    #[error("the message has format version {0}, but this unumd supports {VERSION}; see docs/operate/UPGRADES.md")]
     Version(u8),
     /// The bytes are not a valid message.
     #[error("malformed message: {0}")]

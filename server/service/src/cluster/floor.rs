@@ -125,7 +125,7 @@ fn quorum_supports_floor(members: &[MemberVersion]) -> Result<bool, Invalid> {
         return Err(Invalid::new(
             format!("this version needs feature level {}, but {}", FeatureLevel::FLOOR, too_old.join(", and ")),
             "upgrade every replica to 0.5.0 first, or stop all replicas and start them with this version \
-             (docs/UPGRADES.md)",
+             (docs/operate/UPGRADES.md)",
         ));
     }
 

@@ -409,7 +409,7 @@ fn chosen_nodes<'a>(
 }
 
 const OTHER_REPLICA_SETTINGS: &str = "see SHOW CONFIG LIKE '%part%'; webhooks, Alertmanager and addresses are set in \
-                                      each replica's configuration file (docs/SETTINGS.md)";
+                                      each replica's configuration file (docs/operate/SETTINGS.md)";
 
 fn no_key(state: &State, (nodes, idle): (&[&NodeKey], &IdleServices<'_>), chosen: &NodeSelector, key: &str) -> String {
     let known: BTreeMap<&str, ()> = nodes

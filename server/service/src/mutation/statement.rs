@@ -27,7 +27,7 @@ use crate::query_registry::QueryHandle;
 fn not_enforced(measure: &str) -> String {
     format!(
         "authentication is disabled on this cluster, so the {measure} has no effect and every client has full access; \
-         start the replicas with --certs to enable authentication (see docs/SECURITY.md)"
+         start the replicas with --certs to enable authentication (see docs/operate/SECURITY.md)"
     )
 }
 

@@ -13,5 +13,5 @@ pub(super) fn remedy(words: &Words) -> String {
     if let Some(keyword) = suspects.find_map(|word| KEYWORDS.into_iter().find(|keyword| is_typo(word, keyword))) {
         return format!("did you mean {keyword}?");
     }
-    "write a query as SELECT a, b FROM t WHERE condition (Unum uses MySQL's syntax, see docs/SQL.md)".into()
+    "write a query as SELECT a, b FROM t WHERE condition (Unum uses MySQL's syntax, see docs/reference/SQL.md)".into()
 }

@@ -14,8 +14,8 @@ const ACCOUNTS: &str =
 const SHELL: &str = "`unum sql` has commands such as \\format, \\o FILE, \\pager, \\timing and \\s; \\? lists them";
 const FINDINGS: &str = "a finding resolves when its condition ends: list them with SELECT * FROM \
     inspection.findings, explain one with SELECT * FROM diagnose(id), and mark it with ACKNOWLEDGE FINDING id";
-const SILENCE: &str = "silence alerts in Alertmanager (see docs/ALERTS.md), or stop a rule on all nodes with ALTER \
-    RULE r DISABLE until you ENABLE it";
+const SILENCE: &str = "silence alerts in Alertmanager (see docs/operate/ALERTS.md), or stop a rule on all nodes \
+    with ALTER RULE r DISABLE until you ENABLE it";
 
 /// Statements that the parser refuses as a whole, with a remedy of its own.
 const REFUSED: &str = "PREPARE|EXECUTE|DEALLOCATE|WATCH";
@@ -58,7 +58,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("DECLARE", "use SET @name = value"),
     ("SHOW VERSION", "use SELECT VERSION() for Unum, or SELECT id, version FROM nodes"),
     ("CREATE|ADD EVENT|ANNOTATION", "mark a deployment with RECORD EVENT 'text', or schedule a check with CREATE RULE"),
-    ("RESTORE DATABASE|BACKUP|FROM|CLUSTER", "to restore a backup of Unum itself, run `unumd restore` (see docs/BACKUP.md)"),
+    ("RESTORE DATABASE|BACKUP|FROM|CLUSTER", "to restore a backup of Unum itself, run `unumd restore` (see docs/operate/BACKUP.md)"),
     ("UNDO|REVERT", "use ROLLBACK CHANGE id; config_changes lists the IDs"),
     ("EXEC|EXECUTE SP_WHO|SP_WHO2", "use SELECT * FROM cluster_processlist"),
     ("CLIENT LIST", "use SELECT * FROM cluster_processlist"),
@@ -71,7 +71,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("UPDATE|TRUNCATE PERFORMANCE_SCHEMA|MYSQL|STATISTICS", ON_DATABASE),
     ("CREATE|DROP EXTENSION|INDEX", ON_DATABASE),
     ("START|STOP|RESET|CHANGE SLAVE|REPLICA|MASTER|REPLICATION", ON_DATABASE),
-    ("CREATE ALERT|ALARM|TRIGGER", "use CREATE RULE r SEVERITY WARNING AS SELECT … (see docs/RULES.md)"),
+    ("CREATE ALERT|ALARM|TRIGGER", "use CREATE RULE r SEVERITY WARNING AS SELECT … (see docs/reference/RULES.md)"),
     ("SILENCE|MUTE|SNOOZE|SUPPRESS", SILENCE),
     ("ACK", "use ACKNOWLEDGE FINDING id"),
     ("DISABLE|ENABLE", "use ALTER RULE r ENABLE | DISABLE, or ALTER HISTORY ON | OFF"),

@@ -89,7 +89,7 @@ fn no_function(name: &str, session: &SessionState, place: &str) -> Error {
         Named::Function,
         &format!("{name}{place}"),
         near,
-        "docs/SQL.md for the MySQL functions that Unum has",
+        "docs/reference/SQL.md for the MySQL functions that Unum has",
     )
 }
 

@@ -1,7 +1,7 @@
 //! The table of supported statements, identified by their leading keywords ("heads").
 //!
 //! It drives the parser, the remedies of syntax errors, the shell's help and completion, and
-//! the statement table in docs/SQL.md.
+//! the statement table in docs/reference/SQL.md.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use unum_catalog::access::AccountChange;
@@ -172,10 +172,10 @@ pub static HEADS: &[Head] = &[
     Head { words: &["ALTER TABLE"], usage: "ALTER TABLE cluster_t DROP COLUMN [IF EXISTS] c \\| MODIFY c type \\| SET KEY (columns) [COUNTERS (columns)] \\| SET KEY DEFAULT \\| RESERVE FOR types [FORCE] \\| UNRESERVE [CHANGE KEY 'text']", about: "Drops a pushed column, or changes its type if every value converts without loss. Also names a table's [key and counters](HISTORY.md#declared-counters), or [reserves it](PUSH.md#reserve-a-table) for some node types.", grammar: Grammar::AlterTable },
     Head { words: &["CREATE VIEW", "CREATE OR REPLACE", "CREATE ALGORITHM", "CREATE DEFINER", "CREATE SQL SECURITY"], usage: "CREATE [OR REPLACE] VIEW v [(columns)] AS SELECT …", about: "Stores a query under a name. See [Views](VIEWS.md).", grammar: Grammar::CreateView },
     Head { words: &["DROP VIEW"], usage: "DROP VIEW [IF EXISTS] v", about: "Drops one or more views.", grammar: Grammar::DropView },
-    Head { words: &["CREATE COLLECTOR"], usage: "CREATE [OR REPLACE] COLLECTOR c ON TYPE t \\| ON NODE 'type/id' [DATABASE d] [PRIMARY ONLY] [EVERY '1m'] [TIMEOUT '2s'] AS 'query' [WAIT]", about: "Runs a query on monitored databases, and publishes its results as `cluster_c`. See [Collectors](COLLECTORS.md).", grammar: Grammar::Collector(collector::create) },
+    Head { words: &["CREATE COLLECTOR"], usage: "CREATE [OR REPLACE] COLLECTOR c ON TYPE t \\| ON NODE 'type/id' [DATABASE d] [PRIMARY ONLY] [EVERY '1m'] [TIMEOUT '2s'] AS 'query' [WAIT]", about: "Runs a query on monitored databases, and publishes its results as `cluster_c`. See [Collectors](../databases/COLLECTORS.md).", grammar: Grammar::Collector(collector::create) },
     Head { words: &["CREATE OR REPLACE COLLECTOR"], usage: "", about: "", grammar: Grammar::Collector(collector::replace) },
     Head { words: &["DROP COLLECTOR"], usage: "DROP COLLECTOR [IF EXISTS] c", about: "Stops a collector, and drops its table.", grammar: Grammar::Collector(collector::drop) },
-    Head { words: &["RECORD EVENT"], usage: "RECORD EVENT 'text' [KIND 'deploy'] [ON TYPE type \\| ON NODE 'type/id'] [CHANGE KEY 'text']", about: "Adds an event to `cluster_database_events`. See [Record an event](EVIDENCE.md#record-an-event).", grammar: Grammar::RecordEvent },
+    Head { words: &["RECORD EVENT"], usage: "RECORD EVENT 'text' [KIND 'deploy'] [ON TYPE type \\| ON NODE 'type/id'] [CHANGE KEY 'text']", about: "Adds an event to `cluster_database_events`. See [Record an event](../databases/EVIDENCE.md#record-an-event).", grammar: Grammar::RecordEvent },
     Head { words: &["CREATE SAMPLE"], usage: "CREATE SAMPLE [CHANGE KEY 'text']", about: "Takes a history sample now, and returns its ID and time. See [History](HISTORY.md).", grammar: Grammar::History(history::create_sample) },
     Head { words: &["ALTER HISTORY"], usage: "ALTER HISTORY [ON \\| OFF] [INTERVAL n unit] [RETENTION n unit] [SIZE n unit] [EXCLUDE cluster_t,… \\| EXCLUDE NONE] [FORCE]", about: "Sets how often samples are taken, how long they are kept and which tables they leave out.", grammar: Grammar::History(history::alter) },
     Head { words: &["PURGE HISTORY"], usage: "PURGE HISTORY OF cluster_t", about: "Deletes a table from all samples, including those of baselines.", grammar: Grammar::History(history::purge) },
@@ -190,7 +190,7 @@ pub static HEADS: &[Head] = &[
     change(&["DROP NODE"], "DROP NODE [IF EXISTS] 'type/id' [CHANGE KEY 'text']", "Removes a node, its rows and its publisher registration. It returns if its agent restarts or lists it in agent.toml.", drop_node::node),
     change(&["RESET CONFIG"], "RESET CONFIG ALL \\| type \\| 'node' key [CHANGE KEY 'text']", "Clears the desired value set through SQL. Nodes keep their current value, unless it [lives in memory](FLEET-CONFIG.md#settings-in-memory). A replica reverts to its configuration file at the next restart.", reset_config::parse),
     Head { words: &["DROP REPLICA"], usage: "DROP REPLICA id", about: "Removes a replica from the cluster, like `unum member remove`.", grammar: Grammar::Administer(drop_node::replica) },
-    access(&["CREATE USER"], "CREATE USER [IF NOT EXISTS] u [IDENTIFIED BY 'password']", "Creates a user with no privileges. See [Security](SECURITY.md).", account::create_user),
+    access(&["CREATE USER"], "CREATE USER [IF NOT EXISTS] u [IDENTIFIED BY 'password']", "Creates a user with no privileges. See [Security](../operate/SECURITY.md).", account::create_user),
     access(&["ALTER USER"], "ALTER USER u IDENTIFIED BY 'password'", "Changes a password. Specify `CURRENT_USER` to change your own.", account::alter_user),
     access(&["DROP USER"], "DROP USER [IF EXISTS] u", "Drops a user.", account::drop_user),
     access(&["CREATE ROLE"], "CREATE ROLE [IF NOT EXISTS] r", "Creates a role: a named set of privileges.", account::create_role),
@@ -203,7 +203,7 @@ pub static HEADS: &[Head] = &[
     show(&["SHOW GRANTS"], "SHOW GRANTS [FOR u]", "Lists the privileges and roles granted to a user or role.", &show::GRANTS),
     show(&["SHOW PRIVILEGES"], "SHOW PRIVILEGES", "Lists the privileges that can be granted.", &show::PRIVILEGES),
     Head { words: &["KILL", "KILL QUERY"], usage: "KILL [TIDB] [QUERY \\| CONNECTION] id", about: "Cancels a Unum query on any replica. Find the ID in `cluster_processlist` or `SHOW PROCESSLIST`.", grammar: Grammar::Kill },
-    Head { words: &["KILL CONNECTION", "KILL QUERY"], usage: "KILL [QUERY \\| CONNECTION] id ON NODE 'type/id' [CHANGE KEY 'text']", about: "Kills a session of a monitored database. See [Killing database sessions](KILL.md).", grammar: Grammar::Kill },
+    Head { words: &["KILL CONNECTION", "KILL QUERY"], usage: "KILL [QUERY \\| CONNECTION] id ON NODE 'type/id' [CHANGE KEY 'text']", about: "Kills a session of a monitored database. See [Killing database sessions](../databases/KILL.md).", grammar: Grammar::Kill },
 ];
 
 /// Examples for help and syntax errors. Each belongs to the statement whose keywords it starts with.
@@ -269,7 +269,10 @@ pub(crate) fn topics() -> impl Iterator<Item = Topic> {
 /// Removes the marks of code from Markdown, and spells out its links.
 fn plain_text(markdown: &str) -> String {
     let plain = |(index, part): (usize, &str)| match index % 2 {
-        0 => part.replace("](#", "](SQL.md#").replace("](", " (docs/").replace('[', ""),
+        0 => {
+            let linked = part.replace("](#", "](SQL.md#").replace("](../", " (docs/");
+            linked.replace("](", " (docs/reference/").replace('[', "")
+        }
         _ => part.to_owned(),
     };
     markdown.split('`').enumerate().map(plain).collect()
@@ -322,7 +325,7 @@ pub(crate) fn shows() -> String {
     }
 }
 
-/// Generates the statement table in docs/SQL.md.
+/// Generates the statement table in docs/reference/SQL.md.
 pub fn documentation() -> String {
     let mut table = "| Statement | Description |\n|---|---|\n".to_owned();
     for head in HEADS.iter().filter(|head| !head.usage.is_empty()) {
@@ -341,7 +344,10 @@ mod tests {
 
     #[test]
     fn help_keeps_the_brackets_in_code() {
-        assert_eq!(plain_text("Use `A [B]`. See [Views](VIEWS.md)."), "Use A [B]. See Views (docs/VIEWS.md).");
+        assert_eq!(
+            plain_text("Use `A [B]`. See [Views](VIEWS.md)."),
+            "Use A [B]. See Views (docs/reference/VIEWS.md)."
+        );
     }
 
     #[test]

@@ -313,7 +313,7 @@ fn parse_any(tokens: &Tokens, context: &Context<'_>) -> Result<Statement, Error>
         }
         Some((Head { grammar: Grammar::Watch, .. }, _)) => {
             let why = "WATCH is not supported on this interface; use `unum sql`, Client::watch in the SDK, or /v1/watch \
-                       over HTTP (see docs/WATCH.md)";
+                       over HTTP (see docs/reference/WATCH.md)";
             return Err(Error::Syntax(why.to_owned()));
         }
         Some((Head { grammar: Grammar::Administer(parse), .. }, words)) => {
@@ -416,7 +416,8 @@ fn refused(statement: &Ast) -> Error {
             ))
         }
         _ => Error::ReadsOnly(format!(
-            "{words} is not supported; see docs/SQL.md for the supported statements, or run it on the database itself"
+            "{words} is not supported; see docs/reference/SQL.md for the supported statements, or run it on the \
+             database itself"
         )),
     }
 }

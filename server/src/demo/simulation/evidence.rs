@@ -1,4 +1,4 @@
-//! The tables of docs/EVIDENCE.md and the session samples of a simulated database.
+//! The tables of docs/databases/EVIDENCE.md and the session samples of a simulated database.
 
 use unum_sdk::Value;
 use unum_sdk::Value::Timestamp;

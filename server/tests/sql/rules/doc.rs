@@ -1,4 +1,4 @@
-//! Verifies that the table in `docs/BUILTIN-RULES.md` agrees with the rules.
+//! Verifies that the table in `docs/reference/BUILTIN-RULES.md` agrees with the rules.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -31,7 +31,7 @@ fn cells(rule: &RuleDefinition) -> String {
 
 #[test]
 fn manual_lists_every_builtin_rule_in_order() {
-    let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../docs/BUILTIN-RULES.md");
+    let path = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../docs/reference/BUILTIN-RULES.md");
     let page = std::fs::read_to_string(path).unwrap();
     let without_condition = |line: &str| {
         let mut cells: Vec<_> = line.trim_matches('|').split('|').map(str::trim).collect();
@@ -43,7 +43,7 @@ fn manual_lists_every_builtin_rule_in_order() {
     written.sort();
     rules.sort_by_key(cells);
     for (written, rule) in written.iter().zip(&rules) {
-        assert_eq!(*written, cells(rule), "update docs/BUILTIN-RULES.md");
+        assert_eq!(*written, cells(rule), "update docs/reference/BUILTIN-RULES.md");
     }
-    assert_eq!(written.len(), rules.len(), "update docs/BUILTIN-RULES.md");
+    assert_eq!(written.len(), rules.len(), "update docs/reference/BUILTIN-RULES.md");
 }

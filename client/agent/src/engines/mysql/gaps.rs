@@ -37,7 +37,7 @@ fn remedy(error: &Error) -> &'static str {
     let Error::Server(error) = error else { return "" };
     match error.code {
         code if UNSUPPORTED.contains(&code) => {
-            "check that the version is supported (docs/SOURCES.md), and that its system tables were upgraded"
+            "check that the version is supported (docs/databases/SOURCES.md), and that its system tables were upgraded"
         }
         // ER_CRASHED_ON_USAGE
         1194 => "run CHECK TABLE on it, and back it up before a repair",

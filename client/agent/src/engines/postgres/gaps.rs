@@ -59,9 +59,11 @@ impl Gap {
                 Self::Missing(missing("wait for the session that holds the lock, which pg_locks shows"))
             }
             _ if reported.message().contains("not supported") => Self::Unavailable(missing("")),
-            SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_FUNCTION | SqlState::UNDEFINED_TABLE => Self::Missing(
-                missing("check that the version is supported (docs/SOURCES.md), or omit the table from tables"),
-            ),
+            SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_FUNCTION | SqlState::UNDEFINED_TABLE => {
+                Self::Missing(missing(
+                    "check that the version is supported (docs/databases/SOURCES.md), or omit the table from tables",
+                ))
+            }
             _ => Self::Missing(missing("")),
         })
     }

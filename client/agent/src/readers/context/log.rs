@@ -129,8 +129,8 @@ impl Context {
         let result = match reader.read(self.0.log_time_max, add).await {
             Ok(()) => (true, reader.gap()),
             Err(why) => {
-                let remedy =
-                    "error_log or journal_unit selects the log, and docs/EVIDENCE.md lists the server's log settings";
+                let remedy = "error_log or journal_unit selects the log, and docs/databases/EVIDENCE.md lists the \
+                              server's log settings";
                 (false, Some(Missing::new(LOG.name, why, remedy)))
             }
         };

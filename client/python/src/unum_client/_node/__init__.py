@@ -1,4 +1,4 @@
-"""A long-running publisher, on the protocol of docs/PROTOCOL.md."""
+"""A long-running publisher, on the protocol of docs/reference/PROTOCOL.md."""
 
 from .histogram import Histogram
 from .node import Node

@@ -1,7 +1,7 @@
 //! The causes that are tested for each symptom.
 //!
 //! To add one, write a [`Cause`], list it in [`CAUSES`], add an example to `examples.txt`, and regenerate
-//! `docs/CAUSES.md` by running this crate's tests with `UNUM_DOCS_UPDATE=1`.
+//! `docs/databases/CAUSES.md` by running this crate's tests with `UNUM_DOCS_UPDATE=1`.
 
 mod changes;
 mod connections;

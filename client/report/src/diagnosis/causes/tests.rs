@@ -203,7 +203,7 @@ fn manual_lists_every_cause() {
 
 <!-- Generated from client/report/src/diagnosis/causes by its tests, with UNUM_DOCS_UPDATE=1. -->
 
-For each [symptom](REPORT.md#symptoms), Unum tests all of these causes, and [ranks](design/ranking.md) those that \
+For each [symptom](REPORT.md#symptoms), Unum tests all of these causes, and [ranks](../design/ranking.md) those that \
 the evidence supports. The order of this list breaks ties. MySQL includes MariaDB, and Redis includes Valkey.
 
 | `cause.id` | Evidence | Explains | Engines |
@@ -229,9 +229,12 @@ the evidence supports. The order of this list breaks ties. MySQL includes MariaD
         let kinds = Vec::from_iter(kinds).join(", ");
         writeln!(page, "| <a id=\"{id}\"></a>`{id}` | **{title}.** {comment} | {kinds} | {engines} |").unwrap();
     }
-    let path = root.join("../../docs/CAUSES.md");
+    let path = root.join("../../docs/databases/CAUSES.md");
     if std::env::var_os("UNUM_DOCS_UPDATE").is_some() {
         std::fs::write(&path, &page).unwrap();
     }
-    assert!(std::fs::read_to_string(path).unwrap() == page, "docs/CAUSES.md is outdated; set UNUM_DOCS_UPDATE=1");
+    assert!(
+        std::fs::read_to_string(path).unwrap() == page,
+        "docs/databases/CAUSES.md is outdated; set UNUM_DOCS_UPDATE=1"
+    );
 }

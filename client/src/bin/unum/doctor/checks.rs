@@ -89,7 +89,8 @@ fn quorum(survey: &Survey) -> Check {
     let mut check = Check::new(QUORUM, format!("{passed}{relayed}"));
     let verdict = if survey.replicas.is_empty() { Failed } else { Warning };
     for (endpoint, why) in &survey.dead_endpoints {
-        let remedy = "check the address, the credentials and that the replica is running; see docs/TROUBLESHOOTING.md";
+        let remedy =
+            "check the address, the credentials and that the replica is running; see docs/operate/TROUBLESHOOTING.md";
         let why = why.strip_prefix(&format!("{endpoint}: ")).unwrap_or(why);
         check.add(verdict, format!("endpoint {endpoint} does not respond: {why}"), remedy);
     }
@@ -99,7 +100,7 @@ fn quorum(survey: &Survey) -> Check {
     for id in survey.missing() {
         let remedy = format!(
             "start replica {id} and add its client address to --endpoints; if it is permanently lost, see \
-             docs/CLUSTERING.md#replace-a-failed-replica"
+             docs/operate/CLUSTERING.md#replace-a-failed-replica"
         );
         check.add(Failed, format!("replica {id} does not respond"), remedy);
     }
@@ -112,7 +113,7 @@ fn quorum(survey: &Survey) -> Check {
     } else if let Err(why) = &survey.read {
         let remedy = format!(
             "start or reconnect replicas until {} of the {voters} voters can reach each other; if they are permanently \
-             lost, see docs/BACKUP.md#disaster-recovery-after-quorum-loss",
+             lost, see docs/operate/BACKUP.md#disaster-recovery-after-quorum-loss",
             voters / 2 + 1
         );
         check.add(Failed, format!("a linearizable read failed: {why}"), remedy);
@@ -126,7 +127,7 @@ fn versions(survey: &Survey) -> Check {
     require_all_members(&mut check, survey);
     if versions.len() > 1 {
         let each = survey.versions().map(|(id, version)| format!("replica {id} runs {version}"));
-        check.add(Warning, list(each), "complete the upgrade; see docs/UPGRADES.md#rolling-upgrade");
+        check.add(Warning, list(each), "complete the upgrade; see docs/operate/UPGRADES.md#rolling-upgrade");
     }
     match &survey.upgrade {
         Ok(upgrade) => {

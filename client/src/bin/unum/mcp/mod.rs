@@ -25,12 +25,14 @@ const CALLS_MAX: usize = 4;
 /// Serves one assistant until it closes standard input. An unreachable cluster fails the calls, not the server.
 pub(crate) async fn run(connection: Connection) -> Result<(), Error> {
     if std::io::stdin().is_terminal() {
-        warn("waiting for MCP messages; press Ctrl-C, and let an assistant start this command (docs/MCP.md)");
+        warn("waiting for MCP messages; press Ctrl-C, and let an assistant start this command (docs/reference/MCP.md)");
     }
     let server = Server { client: connection.long_lived()?, slots: Semaphore::new(CALLS_MAX) };
     let transport = (duplicate(std::io::stdin())?, duplicate(std::io::stdout())?);
     let running = server.serve(transport).await.map_err(|error| {
-        Error::Refused(format!("the MCP handshake failed: {error}; let an MCP client start this command (docs/MCP.md)"))
+        Error::Refused(format!(
+            "the MCP handshake failed: {error}; let an MCP client start this command (docs/reference/MCP.md)"
+        ))
     })?;
     running.waiting().await.map(drop).map_err(|error| Error::Protocol(format!("the MCP server failed: {error}")))
 }

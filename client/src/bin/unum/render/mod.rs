@@ -37,7 +37,7 @@ const NODE_TYPE: &str = "render";
 
 /// Keep a file equal to a template over a query's result, and reload the program that reads it.
 ///
-/// It runs as the node render/HOST__FILE, unless --node-type or --id names another. See docs/ROUTING.md.
+/// It runs as the node render/HOST__FILE, unless --node-type or --id names another. See docs/reference/ROUTING.md.
 #[derive(Debug, Args)]
 pub(crate) struct RenderArgs {
     #[command(flatten)]

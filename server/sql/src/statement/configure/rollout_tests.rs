@@ -1,4 +1,4 @@
-//! Seeded property tests of the `ROLLOUT` clause. The limits are those in `docs/ROLLOUTS.md`.
+//! Seeded property tests of the `ROLLOUT` clause. The limits are those in `docs/reference/ROLLOUTS.md`.
 
 use std::time::Duration;
 

@@ -9,7 +9,8 @@ use unum_proto::schemas;
 
 use crate::tables::read_context::{Columns, ReadContext, RowIter};
 
-/// Whether docs/TABLES.md documents this pushed table. Such a table exists only after its first row is pushed.
+/// Whether docs/reference/TABLES.md documents this pushed table. Such a table exists only after its first row is
+/// pushed.
 pub(crate) fn is_documented(name: &str) -> bool {
     name == AUDIT_TABLE || schemas::HOST_TABLES.contains(&name) || schemas::current::table(name).is_some()
 }

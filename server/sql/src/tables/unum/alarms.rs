@@ -10,7 +10,7 @@ typed_rows! {
     const COLUMNS;
     fn row(alarm: &AlarmRow) {}
     "replica": UInt64, "Replica ID" => alarm.replica;
-    "alarm": Text, "Alarm name; see docs/MONITORING.md for remedies" => alarm.name;
+    "alarm": Text, "Alarm name; see docs/operate/MONITORING.md for remedies" => alarm.name;
     "value": UInt64, "Measured value; the message gives the unit" => alarm.value;
     "message": Text, "Human-readable description" => alarm.message.as_str();
 }
