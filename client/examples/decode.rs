@@ -1,4 +1,4 @@
-//! Reads the table of unum-node's `quick_start` example into structs. docs/reference/SDK.md quotes it.
+//! Reads the table of unum-node's `quick_start` example into structs. docs/QUERY.md quotes it.
 //!
 //! `UNUM_ENDPOINTS=127.0.0.1:7400 cargo run --example decode`
 

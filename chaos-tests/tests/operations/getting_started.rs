@@ -1,6 +1,7 @@
-//! Follows the installation page and the tutorial with a real PostgreSQL server. Only addresses are changed.
+//! Follows the installation page and the tutorials, with real PostgreSQL and nginx servers. Only addresses are changed.
 
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use unum_chaos_tests::harness::cluster::ports;
@@ -12,6 +13,10 @@ use unum_chaos_tests::harness::source_path;
 use crate::agent::add_database::require_passwords;
 
 const CONSOLE: &str = "server/console";
+
+/// The ports of the tutorial's proxy and backends, each with one in the replicas' range that they do not use.
+const SERVICE_PORTS: [(&str, &str); 5] =
+    [(":8080", ":7403"), (":8081", ":7404"), (":8082", ":7405"), (":8083", ":7407"), (":8084", ":7408")];
 
 async fn postgres() -> Result<Option<Database>> {
     let has_packages = Path::new(&source_path(CONSOLE)).join("node_modules/playwright-core").exists();
@@ -100,23 +105,55 @@ async fn a_secure_cluster_with_a_database_and_a_login_takes_eight_commands() -> 
     check_console(&mut workstation, "secure", &format!("{url} {user}"))
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "area tier"]
-async fn tutorial_runs_in_order() -> Result<()> {
-    let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
-    let page = Page::parse(&read(&root()?.join("docs/START.md"))?);
-    ensure!(page.blocks.iter().any(|block| block.language == "text"), "the tutorial has no results to check");
-    let first_port = ports::free_in_a_row(PORT_COUNT)?;
-    let mut shell = Shell::start()?;
-    let mut blocks = page.blocks.iter().peekable();
-    while let Some(Block { line, language, text }) = blocks.next() {
-        ensure!(language == "sh", "docs/START.md:{line}: expected an sh block, found {language:?}");
-        let script = map_database(&map_ports(text, first_port)?, &database);
+/// Runs a page's `sh` blocks. One that a `text` block follows is repeated until it has that result.
+fn follow(shell: &mut Shell, page: &str, map: impl Fn(&str) -> Result<String>) -> Result<()> {
+    let blocks = Page::parse(&read(&root()?.join(page))?).blocks;
+    ensure!(blocks.iter().any(|block| block.language == "text"), "{page} has no results to check");
+    let mut blocks = blocks.iter().peekable();
+    while let Some(Block { line, text, .. }) = blocks.find(|block| block.language == "sh") {
+        let script = map(text)?;
         let outcome = match blocks.next_if(|next| next.language == "text") {
             Some(result) => shell.await_result(&script, &result.text),
             None => shell.run(&script),
         };
-        outcome.with_context(|| format!("docs/START.md:{line}:\n{script}{}", shell.logs()))?;
+        outcome.with_context(|| format!("{page}:{line}:\n{script}{}", shell.logs()))?;
     }
+    Ok(())
+}
+
+#[test]
+#[ignore = "area tier"]
+fn tutorial_runs_in_order() -> Result<()> {
+    if let Some(why) = missing(false, &["bash", "python3", "go", "nginx", "curl"]) {
+        skip(&why);
+        return Ok(());
+    }
+    let (mut shell, first_port) = (Shell::start()?, ports::free_in_a_row(PORT_COUNT)?);
+    let map = |script: &str| {
+        let moved = SERVICE_PORTS.iter().fold(script.to_owned(), |script, (from, to)| script.replace(from, to));
+        map_ports(&moved, first_port)
+    };
+    // The session has its own home directory, but Go must use the caches that `.ci/go` has filled.
+    for name in ["GOCACHE", "GOMODCACHE"] {
+        let value = String::from_utf8(Command::new("go").args(["env", name]).output()?.stdout)?;
+        shell.run(&format!("export {name}='{}'", value.trim()))?;
+    }
+    shell.run(&format!("export GOFLAGS=-buildvcs=false PYTHONDONTWRITEBYTECODE=1 UNUM_SRC='{}'", root()?.display()))?;
+    let program = map(&read(&root()?.join("client/python/examples/quick_start.py"))?)?;
+    shell.run(&format!("cat >quick_start.py <<'EOF'\n{program}EOF\n"))?;
+
+    for page in ["START", "PUBLISH", "QUERY", "FOLLOW", "CONFIGURE", "OPERATE"] {
+        follow(&mut shell, &format!("docs/{page}.md"), map)?;
+    }
+    shell.run("test -z \"$(jobs -pr)\"").context("the tutorial leaves processes running")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn database_tutorial_runs_in_order() -> Result<()> {
+    let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
+    let (mut shell, first_port) = (Shell::start()?, ports::free_in_a_row(PORT_COUNT)?);
+    let map = |script: &str| -> Result<String> { Ok(map_database(&map_ports(script, first_port)?, &database)) };
+    follow(&mut shell, "docs/databases/TUTORIAL.md", map)?;
     shell.run("test -z \"$(jobs -pr)\"").context("the tutorial leaves processes running")
 }

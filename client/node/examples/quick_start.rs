@@ -1,4 +1,4 @@
-//! Publishes a table and a setting until it is killed. The README and docs/reference/SDK.md quote it.
+//! Publishes a table and a setting until it is killed. The README and docs/PUBLISH.md quote it.
 //!
 //! `UNUM_ENDPOINTS=127.0.0.1:7400 cargo run -p unum-node --example quick_start`
 

@@ -1,4 +1,4 @@
-//! A short-lived worker: it publishes once, and leaves no node behind. docs/reference/SDK.md quotes it.
+//! A short-lived worker: it publishes once, and leaves no node behind. docs/PUBLISH.md quotes it.
 //!
 //! `UNUM_ENDPOINTS=127.0.0.1:7400 cargo run -p unum-node --example worker`
 

@@ -1,4 +1,4 @@
-"""Reads the table of quick_start.py into dataclasses. docs/reference/SDK.md quotes it."""
+"""Reads the table of quick_start.py into dataclasses. docs/QUERY.md quotes it."""
 
 from dataclasses import dataclass
 

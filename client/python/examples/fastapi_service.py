@@ -1,4 +1,4 @@
-"""A FastAPI service that publishes its pydantic models. docs/reference/PYTHON.md quotes it.
+"""A FastAPI service that publishes its pydantic models.
 
 Run `uvicorn fastapi_service:app` in this directory.
 """

@@ -1,4 +1,4 @@
-"""Announces this process, and prints its peers whenever they change. docs/reference/PYTHON.md quotes it."""
+"""Announces this process, and prints its peers whenever they change. docs/FOLLOW.md quotes it."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""Publishes a table and a setting until it is killed. docs/reference/SDK.md quotes it."""
+"""Publishes a table and a setting until it is killed. docs/START.md quotes it."""
 
 import time
 from dataclasses import dataclass

@@ -13,6 +13,8 @@ const EXAMPLES: &[&str] = &[
     "client/node/examples/backend.rs",
     "client/node/examples/measured_service.rs",
     "client/examples/decode.rs",
+    "client/go/examples/service/main.go",
+    "client/go/examples/follow/main.go",
     "client/python/examples/quick_start.py",
     "client/python/examples/decode.py",
     "client/python/examples/follow.py",
@@ -20,7 +22,6 @@ const EXAMPLES: &[&str] = &[
     "client/python/examples/gunicorn.conf.py",
     "client/python/examples/asgi_service.py",
     "client/python/examples/celery_service.py",
-    "client/python/examples/fastapi_service.py",
     "client/python/examples/measured_service.py",
     "client/python/examples/django_service/__init__.py",
     "client/python/examples/django_service/settings.py",
@@ -40,16 +41,20 @@ fn code_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
     // The Python package's own tests run the first block of its page.
     let pages = [
         ("README.md", 0),
+        ("docs/START.md", 0),
+        ("docs/PUBLISH.md", 0),
+        ("docs/QUERY.md", 0),
+        ("docs/FOLLOW.md", 0),
+        ("docs/CONFIGURE.md", 0),
         ("docs/reference/SDK.md", 0),
         ("docs/reference/LIVE-QUERIES.md", 0),
-        ("docs/reference/SERVICES.md", 0),
         ("docs/reference/PYTHON.md", 1),
     ];
     for (page, skipped) in pages {
         let mut blocks = Page::parse(&read(&root.join(page))?).blocks.split_off(skipped);
         // The workspace does not have aws-lc-rs, so only `.ci/outside` can compile the line that installs it.
-        blocks
-            .retain(|block| ["rust", "python"].contains(&block.language.as_str()) && !block.text.contains("aws_lc_rs"));
+        blocks.retain(|block| !block.text.contains("aws_lc_rs"));
+        blocks.retain(|block| ["go", "rust", "python"].contains(&block.language.as_str()));
         assert!(!blocks.is_empty(), "{page}");
         for block in blocks {
             let code = unindented(&block.text);
@@ -62,29 +67,30 @@ fn code_in_the_manual_is_quoted_from_the_examples() -> Result<()> {
 
 #[test]
 #[ignore = "gate tier"]
-fn sdk_guide_runs_as_written() -> Result<()> {
+fn first_page_and_the_examples_run_as_written() -> Result<()> {
     if let Some(why) = missing(false, &["bash", "python3"]) {
         skip(&why);
         return Ok(());
     }
     let (mut shell, port) = (Shell::start()?, ports::free_in_a_row(PORT_COUNT)?);
     let example = |name: &str| binary(&format!("examples/{name}")).map(|path| format!("'{}'", path.display()));
-    shell.run(&format!("cargo() {{ {}; }}", example("quick_start")?))?;
     let package = root()?.join("client/python");
-    shell.run(&format!("export PYTHONDONTWRITEBYTECODE=1 PYTHONPATH='{}/src'", package.display()))?;
+    shell.run(&format!("export PYTHONDONTWRITEBYTECODE=1 UNUM_SRC='{}'", root()?.display()))?;
     for name in ["quick_start.py", "decode.py"] {
         let code = map_ports(&read(&package.join("examples").join(name))?, port)?;
         shell.run(&format!("cat >{name} <<'EOF'\n{code}EOF\n"))?;
     }
-    let blocks = Page::parse(&read(&root()?.join("docs/reference/SDK.md"))?).blocks;
+    let blocks = Page::parse(&read(&root()?.join("docs/START.md"))?).blocks;
     for (position, block) in blocks.iter().enumerate().filter(|(_, block)| block.language == "sh") {
         let script = map_ports(&block.text, port)?;
         let ran = match blocks.get(position + 1).filter(|next| next.language == "text") {
             Some(result) => shell.await_result(script.trim_end(), &result.text),
             None => shell.run(&script),
         };
-        ran.with_context(|| format!("docs/reference/SDK.md:{}{}", block.line, shell.logs()))?;
+        ran.with_context(|| format!("docs/START.md:{}{}", block.line, shell.logs()))?;
     }
+    shell.run(&format!("{} >web_1.log &", example("quick_start")?))?;
+    shell.await_result("unum sql -e 'SELECT COUNT(*) AS n FROM cluster_queues'", "│ n │\n│ 2 │\n")?;
     for decode in [example("decode")?, "python3 decode.py".to_owned()] {
         assert_eq!(shell.output(&decode)?, "mail: 15\n", "{decode}");
     }

@@ -15,14 +15,11 @@ import (
 
 const linesMax = 25
 
-func TestSourceIsShortAndIsTheOneInTheManual(t *testing.T) {
+func TestSourceIsShort(t *testing.T) {
 	source := readFile(t, "main.go")
 	code := source[strings.Index(source, "package main"):]
 	if lines := len(strings.FieldsFunc(code, func(letter rune) bool { return letter == '\n' })); lines > linesMax {
 		t.Errorf("the example has %d lines of code, and the limit is %d", lines, linesMax)
-	}
-	if !strings.Contains(readFile(t, "../../../../docs/reference/GO.md"), code) {
-		t.Error("docs/reference/GO.md shows another program")
 	}
 }
 
@@ -39,7 +36,7 @@ func TestBuildsFromAGitURLPublishesAndTakesASetting(t *testing.T) {
 	awaitPage(t, address, "servus")
 }
 
-// buildOutside follows docs/reference/GO.md, with a repository that has the SDK as it is in the working tree.
+// buildOutside follows docs/PUBLISH.md, with a repository that has the SDK as it is in the working tree.
 func buildOutside(t *testing.T) string {
 	repository, project := t.TempDir(), t.TempDir()
 	if err := os.CopyFS(filepath.Join(repository, "client/go"), os.DirFS("../..")); err != nil {
