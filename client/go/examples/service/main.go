@@ -27,7 +27,7 @@ type Check struct {
 type Counters struct {
 	Requests uint64        `unum:",requests"`
 	Errors   uint64        `unum:",failures"`
-	Seconds  time.Duration `unum:",seconds"`
+	Elapsed  time.Duration `unum:"seconds,seconds"`
 }
 
 var (
@@ -86,7 +86,7 @@ func page(id string) http.HandlerFunc {
 		mu.Lock()
 		defer mu.Unlock()
 		counters.Requests++
-		counters.Seconds += elapsed
+		counters.Elapsed += elapsed
 		if pageSize.Get() <= 0 {
 			counters.Errors++
 			w.WriteHeader(http.StatusInternalServerError)
