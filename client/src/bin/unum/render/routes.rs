@@ -21,6 +21,7 @@ pub(super) struct Routes {
     table: TableName,
     node: NodeKey,
     has_inherited: bool,
+    has_reloaded: bool,
     /// The rows of the latest result, whether or not they are in the file yet.
     wanted: RowSet,
     /// The rows of the file, and of every file since the last successful reload.
@@ -34,7 +35,7 @@ pub(super) struct Routes {
 impl Routes {
     pub(super) fn new(client: Client, table: TableName, node: NodeKey) -> Self {
         let (wanted, loaded, draining, announced) = Default::default();
-        Self { client, table, node, has_inherited: false, wanted, loaded, draining, announced }
+        Self { client, table, node, has_inherited: false, has_reloaded: false, wanted, loaded, draining, announced }
     }
 
     /// Fails if a table cannot have the columns of these rows.
@@ -66,6 +67,10 @@ impl Routes {
 
     pub(super) fn set_wanted(&mut self, rows: &[Row]) {
         self.wanted = rows.iter().cloned().collect();
+        // The program may be using a file that no renderer has published.
+        if !self.has_reloaded {
+            self.record_file(rows);
+        }
     }
 
     pub(super) fn has_removals(&self) -> bool {
@@ -106,6 +111,7 @@ impl Routes {
 
     /// Records that the program uses these rows, apart from its `old` workers.
     pub(super) fn record_reload(&mut self, rows: &[Row], mut old: Workers) {
+        self.has_reloaded = true;
         let earlier = std::mem::replace(&mut self.loaded, rows.iter().cloned().collect());
         old.retain(|worker| !self.draining.iter().any(|(known, _)| known.contains(worker)));
         if !old.is_empty() {
@@ -131,4 +137,22 @@ fn without_provenance(row: &Row) -> Row {
     let status = if row.get("node_status").is_some() { "node_status" } else { "status" };
     let own = row.cells().iter().filter(|(name, _)| name != status && !PROVENANCE_COLUMNS.contains(&name.as_str()));
     own.cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn row_that_is_withdrawn_before_the_first_reload_counts_as_in_use() {
+        let client = Client::builder(["127.0.0.1:1"]).build().unwrap();
+        let mut routes = Routes::new(client, "routes".parse().unwrap(), NodeKey::parse("render", "a").unwrap());
+        let rows = ["kept", "withdrawn"].map(|name| Row::from_iter([("name".to_owned(), name.into())]));
+        for is_in_use in [true, false] {
+            routes.set_wanted(&rows);
+            routes.set_wanted(&rows[..1]);
+            assert_eq!(routes.loaded.contains(&rows[1]), is_in_use);
+            routes.record_reload(&rows[..1], Workers::new());
+        }
+    }
 }
