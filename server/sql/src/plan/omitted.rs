@@ -9,7 +9,7 @@ use unum_dialect::syntax::names::LAST_KNOWN;
 
 use super::{apply, lineage};
 use crate::Error;
-use crate::tables::scan::ViewTable;
+use crate::tables::view_table::ViewTable;
 
 /// A value that a plan compares with the nodes' status in a table that omits some statuses.
 #[derive(Debug)]

@@ -15,7 +15,7 @@ use super::local_times;
 use crate::analyzer::Catalog;
 use crate::statement::{ColumnNames, Select};
 use crate::tables::read_context::{ReadContext, SHOWN_AS};
-use crate::tables::scan::ViewTable;
+use crate::tables::view_table::ViewTable;
 use crate::{Error, analyzer, hints, history};
 
 /// The schema in which unqualified table names are resolved. Each view definition has its own default schema.

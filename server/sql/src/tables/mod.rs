@@ -44,6 +44,7 @@ pub mod tracking;
 mod truncation;
 pub mod unum;
 mod verdicts;
+pub mod view_table;
 mod visibility;
 pub(crate) mod warnings;
 

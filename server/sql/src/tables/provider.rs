@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use unum_dialect::syntax::names::{ALL_SCHEMAS, CATALOG, DEFAULT_SCHEMA};
 
 use super::read_context::ReadContext;
-use super::scan::ViewTable;
+use super::view_table::ViewTable;
 
 /// Exposes a `ReadContext` as a DataFusion catalog.
 #[derive(Debug)]

@@ -10,7 +10,8 @@ use unum_proto::model::NodeKey;
 
 use super::predicate::{Operand, string_equalities};
 use super::read_context::ReadContext;
-use super::scan::{Name, TableScan};
+use super::scan::TableScan;
+use super::view_table::Name;
 
 /// A table's schema and name.
 pub(crate) type Named<'a> = (&'a str, &'a str);
