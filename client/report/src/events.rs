@@ -69,7 +69,7 @@ pub(crate) fn settings_sql(range: &Range, nodes: &Nodes) -> String {
 ), made AS (
   SELECT n.node_type, n.node_id, n.`key`, n.old, n.applied_at, n.change_id, c.who, c.created_at
   FROM config_change_nodes n LEFT JOIN config_changes c ON c.id = n.change_id
-  WHERE n.state = 'applied'
+  WHERE n.state IN ('applied', 'rolled back')
 )
 SELECT s.sampled_at AS seen_at, MIN(CONCAT(s.node_type, '/', s.node_id)) AS node, COUNT(*) AS nodes, s.`key` AS setting,
   LEFT(s.old_value, {SETTING_CHARS_MAX}) AS old_value, LEFT(s.new_value, {SETTING_CHARS_MAX}) AS new_value, m.who, m.change_id, MIN(m.applied_at) AS applied_at

@@ -24,7 +24,7 @@ const FINDINGS: Layout = Layout {
         Column::new("node", "Node", Node),
         Column::new("item", "Item", Text),
         Column::new("value", "Value", Text),
-        Column::new("reference", "Expected", Text),
+        Column::new("reference", "Expected, or cause", Text),
         Column::new("state", "State", Text),
         Column::new("started_at", "Start", Time),
         Column::new("resolved_at", "End", Time),

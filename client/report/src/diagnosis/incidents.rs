@@ -15,6 +15,9 @@ const EFFECTS_MAX: usize = 8;
 /// A slowdown is minor if a simultaneous one on its node costs this many times as much.
 const MINOR_FACTOR: f64 = 4.0;
 
+/// The number of intervals after a stall in which the statements that it held up can be counted.
+const RELEASE_INTERVALS: u64 = 2;
+
 /// Two rates match if they differ by less than this fraction.
 const RATE_TOLERANCE: f64 = 0.25;
 
@@ -106,6 +109,18 @@ impl Member {
         links.any(|link| is_about_node || link.statement.as_deref().is_some_and(is_own))
     }
 
+    /// Whether this symptom shows the statements that `stall` held up. Statistics count a statement only when it ends,
+    /// so those appear slow just after the stall.
+    fn was_released_by(&self, stall: &Self) -> bool {
+        let (own, end) = (&self.symptom, stall.symptom.range.last_sample);
+        self.node() == stall.node()
+            && matches!(stall.symptom.class, Class::Locks | Class::Waits)
+            && own.class.is_about_statement()
+            && self.depth() < Some(Depth::Root)
+            && (end..=end + RELEASE_INTERVALS).contains(&own.range.last_sample)
+            && own.range.first_sample >= stall.symptom.range.first_sample
+    }
+
     fn belongs_with(&self, other: &Self) -> bool {
         let (own, theirs) = (&self.symptom, &other.symptom);
         let overlaps = own.range.overlaps(&theirs.range);
@@ -132,7 +147,7 @@ impl Member {
             && (theirs.class.tier() == 0 || theirs.range.first_sample >= own.range.first_sample);
         // A replica counts the replicated writes as requests.
         let is_starved = own.class == Class::Stopped && theirs.class == Class::Drop && overlaps;
-        recurs || follows_outage || is_starved
+        recurs || follows_outage || is_starved || self.was_released_by(other) || other.was_released_by(self)
     }
 
     /// Whether the symptoms coincide on one node, and begin at about the same time or in the order of cause and effect.
@@ -378,7 +393,8 @@ mod tests {
                     Explanation { depth, chain: vec![link(node, id)], details: Vec::new(), steps: Vec::new() };
                 Candidate { cause: CAUSES.iter().find(|cause| cause.id == id).unwrap(), explanation }
             });
-            let mut symptom = Symptom::new(class, samples.span(first, first + 10).unwrap(), link(node, ""));
+            let intervals = if class == Class::Heavier { 1 } else { 10 };
+            let mut symptom = Symptom::new(class, samples.span(first, first + intervals).unwrap(), link(node, ""));
             symptom.cost_s = (class == Class::Slower).then_some(first as f64);
             Member::new(symptom, Verdict { cause, ..Verdict::default() })
         };
@@ -396,6 +412,18 @@ mod tests {
         let timeouts = |first| ("a", Class::Errors, first, Some(("timeout", Depth::Consequence, "a")));
         assert_eq!(findings(&[LOCKS, timeouts(21)]), ["errors a lock_holder"]);
         assert_eq!(findings(&[LOCKS, timeouts(12)]), ["errors a timeout", "lock_waits a lock_holder"]);
+    }
+
+    #[test]
+    fn statements_that_end_with_a_lock_queue_belong_to_it() {
+        // The queue ends at sample 30. In these rows, a heavier statement lasts one interval.
+        for first in [30, 31] {
+            assert_eq!(findings(&[LOCKS, ("a", Class::Heavier, first, None)]), ["lock_waits a lock_holder"]);
+        }
+        for other in [("a", Class::Heavier, 32, None), ("b", Class::Heavier, 30, None), ("a", Class::Slower, 30, None)]
+        {
+            assert_eq!(findings(&[LOCKS, other]).len(), 2, "{other:?}");
+        }
     }
 
     #[test]

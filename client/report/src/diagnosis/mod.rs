@@ -132,7 +132,7 @@ pub(crate) async fn run(
             finding.changes.extend(reader.evaluate(node, finding.onset, shifts::on_node).await?);
             let others = incidents.iter().flat_map(|(other, _)| other.symptoms());
             let others = others.filter(|other| !finding.nodes.contains(&other.claim.node));
-            finding.changes.extend(shifts::elsewhere(incident.symptom(), others));
+            finding.changes.extend(shifts::elsewhere(&context.samples, incident.symptom(), others));
         }
         if let Some(cost_s) = incident.node_cost_s(node) {
             finding.db_time_percent =

@@ -4,6 +4,7 @@ use super::case::{Case, Evidence, Outcome};
 use super::symptoms::Symptom;
 use super::text::from_to;
 use crate::model::{Change, Range};
+use crate::range::Samples;
 
 /// The maximum number of tables, of counters and of nodes per finding.
 const SHIFTS_MAX: usize = 2;
@@ -72,7 +73,11 @@ fn table_rates(case: Case<'_>, range: Range) -> Outcome<&Evidence> {
 }
 
 /// Lists the symptoms of other nodes that began with `own`, one per node. Those of a similar size come first.
-pub(super) fn elsewhere<'a>(own: &Symptom, others: impl Iterator<Item = &'a Symptom>) -> Vec<Change> {
+pub(super) fn elsewhere<'a>(
+    samples: &Samples,
+    own: &Symptom,
+    others: impl Iterator<Item = &'a Symptom>,
+) -> Vec<Change> {
     let mut others: Vec<_> = others.filter(|other| other.began_with(own)).collect();
     let mismatch = |other: &Symptom| match own.rate > 0.0 && other.rate > 0.0 {
         true => (other.rate / own.rate).ln().abs(),
@@ -82,11 +87,12 @@ pub(super) fn elsewhere<'a>(own: &Symptom, others: impl Iterator<Item = &'a Symp
     let mut changes: Vec<Change> = Vec::new();
     for Symptom { claim, range, .. } in others {
         if changes.len() < SHIFTS_MAX && changes.iter().all(|change| change.node != claim.node) {
+            let first_seen = samples.after(range.first_sample).map_or(range.to, |sample| sample.at);
             changes.push(Change {
                 kind: "node",
                 node: claim.node.clone(),
                 other_nodes: 0,
-                time: claim.time.unwrap_or(range.to),
+                time: claim.time.unwrap_or(first_seen),
                 is_time_exact: claim.time.is_some(),
                 text: claim.text.clone(),
                 statement: claim.statement.clone(),
@@ -95,4 +101,22 @@ pub(super) fn elsewhere<'a>(own: &Symptom, others: impl Iterator<Item = &'a Symp
         }
     }
     changes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Timestamp;
+    use crate::diagnosis::symptoms::Class;
+    use crate::model::Link;
+    use crate::range::Sample;
+
+    #[test]
+    fn symptom_of_another_node_is_dated_by_the_first_sample_that_shows_it() {
+        let samples = Samples((0..30).map(|id| Sample { id, at: Timestamp(0).plus(60.0 * id as f64) }).collect());
+        let [own, other] = ["a", "b"].map(|node| {
+            Symptom::new(Class::Slower, samples.span(10, 29).unwrap(), Link::new(node, String::new(), String::new()))
+        });
+        assert_eq!(elsewhere(&samples, &own, [&other].into_iter())[0].time, Timestamp(0).plus(660.0));
+    }
 }

@@ -66,6 +66,11 @@ pub(crate) const TOTALS: Layout = Layout {
     ],
 };
 
+/// An aggregate that returns the node of the row with the highest `nanoseconds`. Its memory does not grow with the group.
+fn costliest_node(nanoseconds: &str) -> String {
+    format!("SUBSTRING(MAX(CONCAT(LPAD(CAST(COALESCE({nanoseconds}, 0) AS UNSIGNED), 20, '0'), {NODE})), 21)")
+}
+
 pub(super) async fn tables(context: &Context<'_>) -> Result<Vec<Table>, Error> {
     let totals = context.table(TOTALS, totals_sql(context)).await?;
     let has_postgres = totals.rows.iter().any(|row| row.number("errors").is_none());
@@ -84,9 +89,10 @@ async fn top(context: &Context<'_>) -> Result<Table, Error> {
     let rates =
         "SUM(exec_count / interval_s) AS per_second, SUM(sum_latency / 1e9) / NULLIF(SUM(exec_count), 0) AS latency_s";
     // Text and nodes are aggregated only for the top statements, to save memory.
+    let node = costliest_node("sum_latency");
     let current = format!(
         "SELECT l.digest, MIN(LEFT(digest_text, {STATEMENT_CHARS_MAX})) AS statement,
-    MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,
+    {node} AS node, COUNT(DISTINCT {NODE}) AS nodes,
     SUM(sum_latency / 1e9) AS db_time_s, 100 * SUM(sum_latency / 1e9) / IF(MAX(total_s) > 0, MAX(total_s), 1) AS percent,
     SUM(exec_count) AS executions, SUM(sum_errors) AS errors, SUM(sum_result_rows) AS result_rows,
     {rates},
@@ -104,6 +110,7 @@ async fn top(context: &Context<'_>) -> Result<Table, Error> {
 
 async fn slow(context: &Context<'_>) -> Result<Table, Error> {
     let group = format!("COALESCE(digest, LEFT(query, {STATEMENT_CHARS_MAX}))");
+    let node = costliest_node("query_time * 1e9");
     let query = |range: &Range, leaders: &Leaders| {
         let entries = if leaders.events > DISTINCT_ENTRIES_MAX { "COUNT(*)" } else { DISTINCT_ENTRIES };
         let is_slice = *range != context.range;
@@ -111,7 +118,7 @@ async fn slow(context: &Context<'_>) -> Result<Table, Error> {
             "SUM(COUNT(*)) OVER () AS events".into()
         } else {
             format!(
-                "MIN({NODE}) AS node, COUNT(DISTINCT {NODE}) AS nodes,
+                "{node} AS node, COUNT(DISTINCT {NODE}) AS nodes,
   {entries} AS entries,
   MAX(rows_examined) AS rows_examined, MAX(sampled_at) AS seen_at, MIN(LEFT(query, {STATEMENT_CHARS_MAX})) AS statement"
             )

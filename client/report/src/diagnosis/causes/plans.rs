@@ -109,19 +109,25 @@ fn has_new_plan(case: Case<'_>, symptom: &Symptom) -> Outcome<bool> {
 /// The statement's plan during the symptom, and the one before it.
 fn recorded_plans(case: Case<'_>, symptom: &Symptom) -> Outcome<Vec<Link>> {
     let Some(digest) = &symptom.digest else { return Ok(Vec::new()) };
+    let (onset, last) = (case.onset().range, case.range.last_sample);
+    let (before, after) = (onset.first_sample, onset.last_sample.min(last));
+    // A plan that was out of use before the onset counts from its return. One that appeared at the onset is the one to
+    // blame, even if a rollback has since restored the old one.
     let sql = format!(
-        "SELECT plan, first_seen FROM history.statement_plans WHERE sample_id = {} AND {} AND digest = {}
-ORDER BY is_current DESC, first_seen DESC LIMIT 2",
-        case.range.last_sample,
+        "SELECT plan, adopted_at FROM (
+  SELECT plan, MAX(is_current AND sample_id = {last}) AS is_latest, MIN(first_seen) AS first_seen,
+    IF(MAX(NOT is_current AND sample_id = {before}), MIN(IF(is_current, sampled_at, NULL)), MIN(first_seen)) AS adopted_at
+  FROM history.statement_plans
+  WHERE (sample_id BETWEEN {before} AND {after} OR sample_id = {last}) AND {} AND digest = {}
+  GROUP BY plan) p
+ORDER BY (adopted_at >= {}) IS TRUE DESC, is_latest DESC, first_seen DESC LIMIT 2",
         case.own(),
-        quote(digest)
+        quote(digest),
+        onset.from.literal()
     );
     let plans = case.query("Plans", sql)?;
-    // A plan that appeared at the onset is the one to blame, even if a rollback has since restored the old one.
-    let mut rows: Vec<_> = plans.rows.iter().collect();
-    rows.sort_by_key(|row| row.time("first_seen") < Some(case.onset().range.from));
-    let labeled = rows.into_iter().zip(["The statement ran with this plan.", "It had this plan before."]);
-    Ok(labeled.map(|(row, text)| plans.claim(text).about(row.text("plan")).at(row.time("first_seen"))).collect())
+    let labeled = plans.rows.iter().zip(["The statement ran with this plan.", "It had this plan before."]);
+    Ok(labeled.map(|(row, text)| plans.claim(text).about(row.text("plan")).at(row.time("adopted_at"))).collect())
 }
 
 /// The index of the statement's tables through which most rows were read. Agents read the counts every five minutes.
