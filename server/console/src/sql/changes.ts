@@ -1,4 +1,4 @@
-// Configuration changes with their outcome. A change's own `state` stays `done` after its rollback.
+// Configuration changes with their outcome. The `state` of a failed or cancelled change omits its rollback.
 
 import { sql } from './template';
 

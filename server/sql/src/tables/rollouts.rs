@@ -1,15 +1,13 @@
 //! Guarded rollouts, their stages and their evidence, in schema `inspection`.
 
 use unum_catalog::State;
-use unum_catalog::settings::TargetState;
 use unum_catalog::settings::rollout::{awaits_decision, reason_of};
 use unum_dialect::syntax::names::INSPECTION;
-use unum_proto::model::ChangeId;
 use unum_proto::stored::{EvidenceVerdict, Rollout, RolloutEvidence, RolloutState};
 use unum_proto::typed_rows;
 
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
-use super::unum::config::changes;
+use super::unum::config::{changes, rollbacks};
 use super::verdicts;
 
 /// The state of an experiment that has its verdict.
@@ -17,12 +15,11 @@ pub const EXPERIMENT: &str = "experiment";
 
 /// The `state` of `inspection.rollouts`.
 pub fn state_name(state: &State, rollout: &Rollout) -> &'static str {
-    let restoring = rollout.rollback.and_then(|id| state.config.targets.get(&ChangeId::from(id)));
-    let any = |is: fn(&TargetState) -> bool| restoring.is_some_and(|all| all.values().any(|one| is(&one.state)));
+    if let Some(rollback) = rollout.rollback {
+        return rollbacks::progress(state, rollback.into());
+    }
     match rollout.state() {
-        _ if any(TargetState::is_open) => "rolling back",
-        _ if any(|state| changes::is_failed(state) || matches!(state, TargetState::Cancelled(_))) => "rollback failed",
-        RolloutState::Tripped | RolloutState::RolledBack => "rolled back",
+        RolloutState::Tripped | RolloutState::RolledBack => rollbacks::ROLLED_BACK,
         RolloutState::Completed => "completed",
         RolloutState::Cancelled => "cancelled",
         RolloutState::Baking if awaits_decision(rollout) && rollout.pause_reason.is_empty() => EXPERIMENT,

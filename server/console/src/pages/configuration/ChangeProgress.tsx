@@ -41,14 +41,10 @@ const COLUMNS: Column<Progress>[] = [
 export function ChangeProgress({ id }: { id: string }) {
   const query = useQuery<Row>(
     sql`
-SELECT n.node_type, n.node_id, n.\`key\`, n.old, n.desired, n.actual, n.error,
-  IF(n.state = 'applied' AND b.state = 'applied', 'rolled back', n.state) AS state,
+SELECT n.node_type, n.node_id, n.\`key\`, n.old, n.desired, n.actual, n.error, n.state,
   c.outcome, c.rollout_id, c.rollback_id, c.rollback_of
 FROM ${CHANGES} c
 LEFT JOIN (SELECT * FROM config_change_nodes WHERE change_id = ${integer(id)}) n ON n.change_id = c.id
-LEFT JOIN (
-  SELECT * FROM config_change_nodes WHERE change_id = (SELECT MAX(id) FROM config_changes WHERE rollback_of = ${integer(id)})
-) b ON b.node_type = n.node_type AND b.node_id = n.node_id AND b.\`key\` = n.\`key\`
 WHERE c.id = ${integer(id)}
 ORDER BY n.error IS NULL, n.state = 'waiting', n.node_type, n.node_id, n.\`key\``,
     { pollMs: POLL_MS },

@@ -6,17 +6,21 @@ use unum_dialect::syntax::names::DEFAULT_SCHEMA;
 use unum_proto::model::{CONFIG_TABLE, ChangeId, ConfigOutcome};
 use unum_proto::typed_rows;
 
+use super::changes::is_applied;
 use super::preview::{carried_edits, stages, with_unit};
+use super::rollbacks::{self, ROLLED_BACK};
 use super::{shown, wanted};
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
-    fn row(state: &State, id: ChangeId, setting: &Setting, target: &Target, stage: Option<u64>) {
+    fn row(state: &State, id: ChangeId, setting: &Setting, target: &Target, stage: Option<u64>, rollback: Option<ChangeId>) {
         let (facts, details) = (setting_facts(state, setting), state.target_details(id, setting));
         let value = state.target_value(id, setting, target);
         let (desired, is_open) = (wanted(&value, target.secret), target.state.is_open());
-        let is_set = matches!(target.state, TargetState::Decided(ConfigOutcome::Applied | ConfigOutcome::NeedsRestart));
+        let is_set = is_applied(&target.state);
+        let restoring = rollback.and_then(|rollback| state.config.targets.get(&rollback)?.get(setting));
+        let is_undone = is_set && restoring.is_some_and(|restoring| restoring.state == TargetState::Decided(ConfigOutcome::Applied));
         let warning = details.filter(|_| is_set).and_then(|details| details.warning.as_deref());
         let delay = details.filter(|_| is_open).and_then(|details| details.delay.as_deref());
         let is_verified = match is_open || target.attempts == 0 {
@@ -31,7 +35,7 @@ typed_rows! {
     "old": Text, "Value when the change was committed; secrets are masked" => shown(target.old.as_deref(), target.secret);
     "desired": Text, "Desired value" => desired;
     "actual": Text, "Value in the node's last push" => shown(facts.and_then(|facts| facts.value), target.secret);
-    "state": Text, "State: waiting (for a resume or its stage), pending, applied, needs restart, failed, rejected or cancelled" => target.state.as_str();
+    "state": Text, "State: waiting (for a resume or its stage), pending, applied, needs restart, failed, rejected, cancelled or rolled back" => if is_undone { ROLLED_BACK } else { target.state.as_str() };
     "error": Text, "Reason the value was not applied, or a warning about the value" => target.state.error().or(warning).or(delay);
     "attempts": UInt64, "Number of attempts by the node" => target.attempts;
     "applied_at": Timestamp, "Time of the node's last report (leader clock)" => target.reported_at_us;
@@ -53,12 +57,13 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
+    let rollbacks = rollbacks::latest(&view.state);
     Box::new(view.state.config.targets.iter().flat_map(move |(id, targets)| {
         let shown = targets.iter().filter(move |(setting, _)| view.shows_settings_of(&TABLE, &setting.node));
-        let stages = stages(&view.state, *id);
+        let (stages, rollback) = (stages(&view.state, *id), rollbacks.get(id).copied());
         shown.map(move |(setting, target)| {
             let stage = if stages.is_empty() { None } else { stages.get(setting.node.to_string().as_str()).copied() };
-            row(&view.state, *id, setting, target, stage)
+            row(&view.state, *id, setting, target, stage, rollback)
         })
     }))
 }

@@ -8,11 +8,12 @@ use unum_proto::model::{ChangeId, ConfigOutcome};
 use unum_proto::stored::RolloutState;
 use unum_proto::typed_rows;
 
+use super::rollbacks;
 use crate::tables::read_context::{ReadContext, Reads, RowIter, SystemTable};
 
 typed_rows! {
     const COLUMNS;
-    fn row(state: &State, id: ChangeId, change: &ConfigChange) {
+    fn row(state: &State, id: ChangeId, change: &ConfigChange, rollback: Option<ChangeId>) {
         let targets = state.config.targets.get(&id).into_iter().flatten().map(|(_, target)| target.as_ref());
         let count = |is: fn(&TargetState) -> bool| targets.clone().filter(|target| is(&target.state)).count() as u64;
         let of_rollout = state.rollout(id).and_then(|rollout| match rollout.state() {
@@ -22,13 +23,17 @@ typed_rows! {
             _ => Some("running"),
         });
         let held = state.is_change_held(id).then_some("held");
+        let state_name = match (held.or(of_rollout).unwrap_or_else(|| state_of(change, targets.clone())), rollback) {
+            ("done" | "needs restart", Some(rollback)) => rollbacks::progress(state, rollback),
+            (own, _) => own,
+        };
         let rollback_of = match change.kind {
             Kind::Set => None,
             Kind::Rollback { of } => Some(of),
         };
     }
     "id": UInt64, "Change ID, equal to its commit revision" => id;
-    "state": Text, "State: running, canary (waiting for RESUME CHANGE), held (likewise, after a restore), done, needs restart, failed or cancelled" => held.or(of_rollout).unwrap_or_else(|| state_of(change, targets.clone()));
+    "state": Text, "State: running, canary (waiting for RESUME CHANGE), held (likewise, after a restore), done, needs restart, failed or cancelled. After its rollback, a change that was done or needed a restart is rolling back, rolled back or rollback failed" => state_name;
     "statement": Text, "Statement text, with secrets masked" => change.statement.as_str();
     "targets": UInt64, "Number of settings targeted" => targets.clone().count() as u64;
     "applied": UInt64, "Number of settings applied or awaiting a restart" => count(is_applied);
@@ -53,7 +58,7 @@ pub static TABLE: SystemTable = SystemTable {
 };
 
 /// The state of a change, from those of its targets.
-pub fn state_of<'a>(change: &ConfigChange, targets: impl Iterator<Item = &'a Target> + Clone) -> &'static str {
+fn state_of<'a>(change: &ConfigChange, targets: impl Iterator<Item = &'a Target> + Clone) -> &'static str {
     let any = |is: fn(&TargetState) -> bool| targets.clone().any(|target| is(&target.state));
     match change.phase {
         Phase::Cancelled => "cancelled",
@@ -70,7 +75,8 @@ pub fn is_failed(state: &TargetState) -> bool {
     matches!(state, TargetState::Decided(ConfigOutcome::Failed(_) | ConfigOutcome::Rejected(_)))
 }
 
-fn is_applied(state: &TargetState) -> bool {
+/// Whether a node has stored a value, even if it takes effect only after a restart.
+pub(super) fn is_applied(state: &TargetState) -> bool {
     matches!(state, TargetState::Decided(ConfigOutcome::Applied | ConfigOutcome::NeedsRestart))
 }
 
@@ -94,5 +100,6 @@ pub(crate) fn is_shown(view: &ReadContext, id: ChangeId) -> bool {
 pub(crate) fn rows(view: &ReadContext) -> RowIter<'_> {
     let state: &State = &view.state;
     let changes = state.config.changes.iter().filter(move |(id, _)| is_shown(view, **id));
-    Box::new(changes.map(move |(id, change)| row(state, *id, change)))
+    let rollbacks = rollbacks::latest(state);
+    Box::new(changes.map(move |(id, change)| row(state, *id, change, rollbacks.get(id).copied())))
 }

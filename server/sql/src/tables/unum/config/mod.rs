@@ -5,6 +5,7 @@ pub mod changes;
 pub mod drift;
 pub mod history;
 mod preview;
+pub(crate) mod rollbacks;
 pub(crate) mod services;
 
 use unum_proto::model::secrets::is_secret_value;
