@@ -192,6 +192,7 @@ async fn kills_only_the_published_session(kind: Kind) -> anyhow::Result<()> {
 
     client.query(&kill_query).await?;
     until("the statement has ended", async || server.is_busy(id).filter(|is_busy| !is_busy)).await?;
+    assert_fails(&client, &kill_query, "use KILL CONNECTION").await;
     client.query(&kill).await?;
     until("the session has ended", async || server.is_busy(id).is_none().then_some(())).await?;
     assert_fails(&client, &kill, "it has ended").await;
@@ -277,7 +278,9 @@ async fn kill_request_runs_at_most_once_and_never_after_it_expires() -> anyhow::
     let Some(server) = Server::start(Kind::Mariadb).await? else { return Ok(()) };
     server.database.query(server.grant())?;
     server.settle().await?;
-    let victim = server.victim(false).await?;
+    let mut victim = server.victim(false).await?;
+    // Each cancelled statement is followed by another.
+    writeln!(victim.client.stdin.as_mut().unwrap(), "SELECT SLEEP(600);\nSELECT SLEEP(600);")?;
     let cluster = Cluster::start(3).await?;
     let client = cluster.client_of_all()?;
     let mut monitor = Monitor { agent: None, client: client.clone(), cluster, failures: Vec::new() };

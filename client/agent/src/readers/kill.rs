@@ -15,6 +15,8 @@ use unum_sdk::kill::{KillOutcome, SessionKill};
 /// The remedy for a failure that has no specific one.
 pub(crate) const BY_HAND: &str = "try again, or kill the session in the database's own client as an administrator";
 
+const IDLE: &str = "it is running no statement; to end the session and its transaction, use KILL CONNECTION";
+
 /// The sessions of a database.
 #[async_trait]
 pub(crate) trait Sessions: Send + Sync {
@@ -29,6 +31,8 @@ pub(crate) struct Found {
     pub(crate) host: String,
     /// A lower bound on how long this session ID has not belonged to any other session.
     pub(crate) id_age: Duration,
+    /// Whether it is known to run no statement.
+    pub(crate) is_idle: bool,
     pub(crate) handle: Box<dyn Handle>,
 }
 
@@ -75,6 +79,10 @@ pub(crate) async fn kill(database: &dyn Sessions, request: &SessionKill, deadlin
                 .into(),
         );
     }
+    // MySQL and PostgreSQL would report success, although the session keeps its transaction and its locks.
+    if request.query_only && found.is_idle {
+        return KillOutcome::Failed(IDLE.into());
+    }
     let killed = timeout_at(deadline, found.handle.kill(request.query_only)).await;
     killed.unwrap_or_else(|_| KillOutcome::Unknown("the database did not confirm the command in time".into()))
 }
@@ -91,7 +99,7 @@ mod tests {
         async fn find(&self, _: u64) -> Result<Option<Found>, String> {
             std::thread::sleep(self.0);
             let (user, host, handle) = ("ann".into(), "app:1".into(), Box::new(Self(self.0)));
-            Ok(Some(Found { user, host, id_age: Duration::from_secs(60), handle }))
+            Ok(Some(Found { user, host, id_age: Duration::from_secs(60), is_idle: false, handle }))
         }
     }
 

@@ -381,8 +381,7 @@ impl Database {
         self.connection_error().map_or_else(|| self.settings.set(key, value), ConfigOutcome::Failed)
     }
 
-    /// Kills session `id`, or only its statement if `query_only` is set. As in a real server, cancelling the statement
-    /// of an idle session leaves its locks in place.
+    /// Kills session `id`, or only its statement if `query_only` is set.
     pub(crate) fn kill(&mut self, id: u64, query_only: bool) -> KillOutcome {
         if let Some(error) = self.connection_error() {
             return KillOutcome::Failed(error);
@@ -392,7 +391,9 @@ impl Database {
         };
         let session = &mut self.sessions[index];
         match (session.is_stuck, query_only) {
-            (true, true) if session.running.is_none() => {}
+            (_, true) if session.running.is_none() => {
+                return KillOutcome::Failed("it is running no statement; use KILL CONNECTION".to_owned());
+            }
             // After a cancelled statement, the application rolls back and disconnects.
             (true, _) => self.end_transaction(id),
             (false, true) => session.running = None,

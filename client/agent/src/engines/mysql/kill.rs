@@ -39,8 +39,8 @@ impl Mysql {
         let mut conn = connect(&self.spec).await?;
         defaults::reset_results(&mut conn).await.map_err(|e| error_text(&e))?;
         let sql = format!(
-            "SELECT USER AS user, HOST AS host, TIME AS time, VERSION() AS version FROM information_schema.PROCESSLIST \
-             WHERE ID = {id}"
+            "SELECT USER AS user, HOST AS host, TIME AS time, COMMAND AS command, VERSION() AS version \
+             FROM information_schema.PROCESSLIST WHERE ID = {id}"
         );
         let row = rows(&mut conn, &sql).await.map_err(|e| error_text(&e))?.pop();
         Ok(row.map(|row| (conn, row)))
@@ -66,7 +66,8 @@ impl Sessions for Mysql {
         };
         let id_age = uptime_at_least(seconds.as_deref())?;
         let (user, host) = (text(&row, "user").unwrap_or_default(), text(&row, "host").unwrap_or_default());
-        Ok(Some(Found { user, host, id_age, handle: Box::new(Target { conn, version, id }) }))
+        let is_idle = text(&row, "command").as_deref() == Some("Sleep");
+        Ok(Some(Found { user, host, id_age, is_idle, handle: Box::new(Target { conn, version, id }) }))
     }
 }
 

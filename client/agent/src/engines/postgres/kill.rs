@@ -25,7 +25,7 @@ impl Sessions for Postgres {
     async fn find(&self, pid: u64) -> Result<Option<Found>, String> {
         let session = self.open(None).await.map_err(|error| error.to_string())?;
         let sql = format!(
-            "SELECT usename, coalesce(host(client_addr), 'local') AS host, {STARTED_US} AS started, \
+            "SELECT usename, state, coalesce(host(client_addr), 'local') AS host, {STARTED_US} AS started, \
              (extract(epoch FROM clock_timestamp() - backend_start) * 1000000)::bigint AS age \
              FROM pg_stat_activity WHERE pid = {pid}"
         );
@@ -42,6 +42,7 @@ impl Sessions for Postgres {
             user: text(&row, "usename").unwrap_or_default(),
             host: text(&row, "host").unwrap_or_default(),
             id_age: Duration::from_micros(age_us.try_into().unwrap_or(0)),
+            is_idle: text(&row, "state").is_some_and(|state| state.starts_with("idle")),
             handle: Box::new(Target { session, pid, started_us }),
         }))
     }

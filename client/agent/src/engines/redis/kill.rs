@@ -39,7 +39,9 @@ impl Sessions for Redis {
         let id_age = uptime_at_least(info.lines().find_map(|line| line.strip_prefix("uptime_in_seconds:")))?;
         let user = self.user().to_owned();
         let handle = Box::new(Target { connection, id, user });
-        Ok(Some(Found { user: field(client, "user").into(), host: field(client, "addr").into(), id_age, handle }))
+        // Redis itself reports a client that has no command to cancel.
+        let (user, host) = (field(client, "user").into(), field(client, "addr").into());
+        Ok(Some(Found { user, host, id_age, is_idle: false, handle }))
     }
 }
 
