@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use unum_chaos_tests::harness::cluster::{Cluster, binary, until};
+use unum_chaos_tests::harness::cluster::{Cluster, binary, run, until};
 use unum_chaos_tests::harness::terminal::Terminal;
 use unum_client::{DataType, NodeDescription, NodeKey, Table};
 
@@ -111,4 +111,46 @@ async fn tab_completes_once_a_slow_server_has_sent_the_names() -> anyhow::Result
     tokio::time::sleep(Duration::from_secs(1)).await;
     cluster.signal(1, "CONT")?;
     terminal.shows("unum> SELECT * FROM config_drift", 1).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn statements_that_are_typed_while_one_runs_all_run_in_order() -> anyhow::Result<()> {
+    if Terminal::is_missing() {
+        return Ok(());
+    }
+    let cluster = Cluster::start(1).await?;
+    let terminal = open_prompt(&cluster, cluster.dir()).await?;
+    terminal.type_in("SET @n = 1;", "Enter", "ok in").await?;
+    cluster.signal(1, "STOP")?;
+    terminal.type_in("SELECT", "Enter", "   ->").await?;
+    terminal.send("@n AS first;", "Enter")?;
+    terminal.shows("@n AS first;", 1).await?;
+    for line in ["SET @n = @n * 10 + 2;", "SET @n =", "@n * 10 + 3;", "SELECT @n * 10 + 4;"] {
+        terminal.send(line, "Enter")?;
+    }
+    cluster.signal(1, "CONT")?;
+    terminal.shows("1234", 1).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn describing_a_table_shows_its_key_and_counters() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client(1)?;
+    let table = Table::new("calls", &[("route", DataType::Text, ""), ("total", DataType::Int64, "")])?;
+    let node = NodeDescription::new(NodeKey::parse("web", "web_1")?);
+    client.publisher(node).push_whole(vec![table.row(["/".into(), 3i64.into()]).snapshot()]).await?;
+    client.query("ALTER TABLE cluster_calls SET KEY (route) COUNTERS (total)").await?;
+    client.query("CREATE TABLE drains (node TEXT PRIMARY KEY, reason TEXT)").await?;
+
+    for (table, expected) in [
+        ("cluster_calls", ["route,text,key,", "total,bigint,counter,"]),
+        ("drains", ["node,text,key,", "reason,text,,"]),
+    ] {
+        let describe = format!("\\d {table}");
+        let args = ["sql", "--endpoints", &cluster.member(1).addr, "--format", "csv", "-e", &describe];
+        let shown = run(&binary("unum")?, &args, "")?.stdout.replace('"', "");
+        assert!(expected.iter().all(|row| shown.contains(row)), "{shown}");
+    }
+    Ok(())
 }

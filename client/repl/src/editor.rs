@@ -6,6 +6,8 @@ use std::process::Command;
 use unum_proto::io_error;
 use unum_sdk::Error;
 
+use crate::typeahead::Mode;
+
 /// Opens `text` in `$VISUAL`, `$EDITOR` or vi, and returns the edited text.
 pub(crate) fn edit(text: &str) -> Result<String, Error> {
     let failed = |what: &str, e: &std::io::Error| Error::Refused(format!("{what}: {}", io_error::explain(e)));
@@ -19,6 +21,7 @@ pub(crate) fn edit(text: &str) -> Result<String, Error> {
     writeln!(file, "{text};").map_err(|e| failed("cannot write the temporary file for the editor", &e))?;
     // Use a shell, because the editor command may include options.
     let line = format!("{editor} \"$1\"");
+    let _mode = Mode::usual();
     let status = Command::new("sh").args(["-c", &line, "sh"]).arg(file.path()).status();
     let status = status.map_err(|e| failed("cannot start the editor", &e))?;
     if !status.success() {

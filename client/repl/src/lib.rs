@@ -4,7 +4,7 @@
 //!
 //! - `split` divides input into statements and meta commands; `meta` parses the latter.
 //! - `runner` executes them in order, using `format`, `pager`, `editor`, `help`, `caret` and `watch`.
-//! - `prompt` reads from the terminal, using `completer`, `highlighter` and `history`.
+//! - `prompt` reads from the terminal, using `completer`, `highlighter`, `history` and `typeahead`.
 //! - `output` has the CSV, TSV and JSON writers, which the server's HTTP API also uses.
 //! - [`run_script`] runs non-interactive input.
 //!
@@ -27,6 +27,7 @@ pub mod rollout;
 mod runner;
 mod secrets;
 mod split;
+mod typeahead;
 mod watch;
 
 use std::io::Write;

@@ -260,14 +260,21 @@ fn interval(seconds: &str) -> Result<Duration, Error> {
     })
 }
 
-/// SQL that lists a table's columns with their comments, and fails if the table does not exist.
+/// SQL that lists a table's columns with their roles and comments, and fails if the table does not exist.
 fn describe(table: &str) -> String {
     let (schema, name) = table.rsplit_once('.').map_or((None, table), |(schema, name)| (Some(schema), name));
     let text = |name: &str| format!("LOWER('{}')", name.replace('`', "").replace('\\', "\\\\").replace('\'', "''"));
     let schema = schema.map_or_else(|| "SCHEMA()".to_owned(), text);
     format!(
-        "SELECT column_name AS `Field`, column_type AS `Type`, column_comment AS `Comment` FROM information_schema.columns \
-         WHERE table_schema = {schema} AND table_name = {} AND NOT EXISTS (SELECT 1 FROM {table} WHERE FALSE) ORDER BY ordinal_position",
+        "SELECT column_name AS `Field`, column_type AS `Type`, \
+           CASE WHEN column_key = 'PRI' OR FIND_IN_SET(column_name, key_columns) THEN 'key' \
+             WHEN FIND_IN_SET(column_name, counter_columns) THEN 'counter' ELSE '' END AS `Role`, \
+           column_comment AS `Comment` \
+         FROM information_schema.columns c LEFT JOIN information_schema.table_options o \
+           ON c.table_name IN (o.table_name, CONCAT('cluster_', o.table_name)) \
+           AND table_schema IN ('unum', 'history', 'last_known') \
+         WHERE table_schema = {schema} AND c.table_name = {} AND NOT EXISTS (SELECT 1 FROM {table} WHERE FALSE) \
+         ORDER BY ordinal_position",
         text(name),
     )
 }

@@ -18,6 +18,7 @@ use crate::highlighter::SqlHighlighter;
 use crate::history::FilteredHistory;
 use crate::names::LiveNames;
 use crate::runner::{Flow, Runner};
+use crate::typeahead::Mode;
 use crate::{Format, report, split};
 
 const MENU: &str = "completion";
@@ -31,6 +32,7 @@ pub async fn run_interactive(client: &Client, format: Format, rc: bool) -> Resul
     let mut out = std::io::stdout();
     let greeting = writeln!(out, "unum: many nodes, one SQL table. \\? for help, \\q to quit.");
     greeting.map_err(|e| Error::Refused(format!("cannot write to the terminal: {e}")))?;
+    let _mode = Mode::hold_input();
     let names = LiveNames::new(client.clone());
     let mut editor = editor(names.clone());
     let mut runner = Runner::of_prompt(client, format, &mut out);
