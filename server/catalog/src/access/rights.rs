@@ -110,11 +110,17 @@ impl Rights {
     ///
     /// Names the action and the missing privilege.
     pub fn need(&self, privilege: &Privilege, what: &str) -> Result<(), Denied> {
+        self.need_any(std::slice::from_ref(privilege), what)
+    }
+
+    /// Like [`Self::need`], if any one of `privileges` suffices.
+    pub(crate) fn need_any(&self, privileges: &[Privilege], what: &str) -> Result<(), Denied> {
         match &self.0 {
-            Some(granted) if !self.has(privilege) => Err(Denied(format!(
-                "{} may not {what}; this requires {privilege} (see docs/operate/SECURITY.md)",
-                granted.who
-            ))),
+            Some(granted) if !privileges.iter().any(|privilege| self.has(privilege)) => {
+                let (who, names) =
+                    (&granted.who, Vec::from_iter(privileges.iter().map(Privilege::to_string)).join(", or "));
+                Err(Denied(format!("{who} may not {what}; this requires {names} (see docs/operate/SECURITY.md)")))
+            }
             _ => Ok(()),
         }
     }

@@ -46,11 +46,11 @@ fn scope(event: &RecordEvent) -> Scope {
 /// Authorizes recording an event. This requires `NODE_ADMIN`, the privilege to configure the event's target, or the
 /// privilege to push as that target, whose holder could push the same row anyway.
 pub(crate) fn permit(rules: ApplyRules, rights: &Rights, event: &RecordEvent) -> Result<(), Denied> {
-    let configures = rules.lets_teams_describe_services() && rights.has(&Privilege::Config(scope(event)));
-    if configures || rights.has(&Privilege::NodeAdmin) {
-        return Ok(());
+    let mut sufficient = vec![Privilege::Push(scope(event)), Privilege::NodeAdmin];
+    if rules.lets_teams_describe_services() {
+        sufficient.insert(0, Privilege::Config(scope(event)));
     }
-    rights.need(&Privilege::Push(scope(event)), "record this event without NODE_ADMIN")
+    rights.need_any(&sufficient, "record this event")
 }
 
 fn validate(RecordEvent { kind, message, .. }: &RecordEvent) -> Result<(), String> {
