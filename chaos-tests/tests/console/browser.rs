@@ -6,8 +6,8 @@ mod programs;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use unum_chaos_tests::harness::cluster::{Cluster, Process, binary, ports, run, until_in};
+use anyhow::{Context, Result, ensure};
+use unum_chaos_tests::harness::cluster::{Cluster, Process, Setup, binary, ports, run, until_in};
 use unum_chaos_tests::harness::databases::{Database, Kind, unavailable};
 use unum_chaos_tests::harness::host::{missing, skip};
 use unum_chaos_tests::harness::{source_path, third_party};
@@ -66,25 +66,13 @@ async fn programs_show_their_own_tables_and_no_database_panels() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn services_show_their_requests_changes_and_verdicts() -> Result<()> {
-    if skips() {
-        return Ok(());
-    }
-    let (cluster, _authority) = Cluster::start_secured(1).await?;
-    create_user(&cluster, "ann", "admin").await?;
-    let url = format!("https://{}", cluster.member(1).http_addr);
-    run_browser_tests(&cluster, "services", vec![url, PASSWORD.to_owned()]).await
+    run_as_admin_of_one_replica("services").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "area tier"]
 async fn actions_show_their_statements_and_exact_results() -> Result<()> {
-    if skips() {
-        return Ok(());
-    }
-    let (cluster, _authority) = Cluster::start_secured(1).await?;
-    create_user(&cluster, "ann", "admin").await?;
-    let url = format!("https://{}", cluster.member(1).http_addr);
-    run_browser_tests(&cluster, "actions", vec![url, PASSWORD.to_owned()]).await
+    run_as_admin_of_one_replica("actions").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,6 +133,30 @@ async fn kills_end_queries_and_sessions_on_mysql_and_postgresql() -> Result<()> 
         mysql.port.to_string(),
     ];
     run_browser_tests(&cluster, "kills", args).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "area tier"]
+async fn a_session_is_renewed_while_it_is_used_and_then_expires() -> Result<()> {
+    if skips() || Setup::clocks_unavailable().inspect(|why| skip(why)).is_some() {
+        return Ok(());
+    }
+    let mut cluster = Cluster::prepare_with(Setup { certificates: true, clocks: true, ..Setup::plain(1, "") })?;
+    cluster.start_all().await?;
+    create_user(&cluster, "ann", "admin").await?;
+    let url = format!("https://{}", cluster.member(1).http_addr);
+    let clock = cluster.member(1).clock.as_ref().context("the replica has no clock file")?;
+    run_browser_tests(&cluster, "expiry", vec![url, PASSWORD.to_owned(), clock.display().to_string()]).await
+}
+
+async fn run_as_admin_of_one_replica(name: &str) -> Result<()> {
+    if skips() {
+        return Ok(());
+    }
+    let (cluster, _authority) = Cluster::start_secured(1).await?;
+    create_user(&cluster, "ann", "admin").await?;
+    let url = format!("https://{}", cluster.member(1).http_addr);
+    run_browser_tests(&cluster, name, vec![url, PASSWORD.to_owned()]).await
 }
 
 async fn create_user(cluster: &Cluster, user: &str, grant: &str) -> Result<()> {

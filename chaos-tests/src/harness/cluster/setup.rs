@@ -79,7 +79,7 @@ pub struct Member {
     pub host: Option<Host>,
     pub(super) disk: Option<Disk>,
     /// The file from which libfaketime reads the wall clock offset.
-    pub(super) clock: Option<PathBuf>,
+    pub clock: Option<PathBuf>,
     pub(super) process: Option<Process>,
 }
 

@@ -2,6 +2,7 @@
 
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
+import { query } from '../api/query';
 import { formatTime, toSqlTime } from '../lib/format';
 import { clusterTable, tableAtSample, type Rows } from '../sql/pushed';
 import { integer, sql, type Obstacle, type Sql } from '../sql/template';
@@ -13,6 +14,7 @@ interface SampleRow {
   first_at: string | null;
   last_id: string | null;
   last_at: string | null;
+  oldest_at: string | null;
 }
 
 export interface Samples {
@@ -47,22 +49,33 @@ function obstacleOf(samples: QueryState<SampleRow>, oldest: string | null | unde
   return { kind: 'unavailable', message: `This range has too few history samples. ${start}` };
 }
 
+const samplesBetween = (from: Sql, to: Sql) => sql`
+SELECT MIN(sample_id) AS first_id, MIN(sampled_at) AS first_at, MAX(sample_id) AS last_id, MAX(sampled_at) AS last_at,
+  (SELECT MIN(sampled_at) FROM information_schema.history_samples) AS oldest_at
+FROM information_schema.history_samples
+WHERE NOT is_lost AND sampled_at BETWEEN ${from} AND ${to}`;
+
+function samplesOf(row: SampleRow | undefined): Samples | undefined {
+  if (!(row?.first_id && row.first_at && row.last_id && row.last_at)) return undefined;
+  return { firstId: row.first_id, firstAt: row.first_at, lastId: row.last_id, lastAt: row.last_at };
+}
+
+/** Reads the range's samples again. The window's own are as old as its last refresh. */
+export async function readSamples({ from, to }: TimeWindow, signal: AbortSignal): Promise<Samples> {
+  const samples = samplesOf((await query<SampleRow>(samplesBetween(from, to).text, { signal })).rows[0]);
+  if (!samples) throw new Error('This range has no history samples.');
+  return samples;
+}
+
 export function useTimeWindow(selection: TimeSelection): TimeWindow {
   const { atMs, rangeS } = selection;
   const isPast = atMs !== null;
   const to = isPast ? sql`${toSqlTime(atMs)}` : sql`NOW(6)`;
   const from = isPast ? sql`${toSqlTime(atMs - rangeS * 1000)}` : sql`NOW() - INTERVAL ${rangeS} SECOND`;
-  const state = useQuery<SampleRow & { oldest_at: string | null }>(sql`
-SELECT MIN(sample_id) AS first_id, MIN(sampled_at) AS first_at, MAX(sample_id) AS last_id, MAX(sampled_at) AS last_at,
-  (SELECT MIN(sampled_at) FROM information_schema.history_samples) AS oldest_at
-FROM information_schema.history_samples
-WHERE NOT is_lost AND sampled_at BETWEEN ${from} AND ${to}`);
+  const state = useQuery<SampleRow>(samplesBetween(from, to));
 
   const row = state.answer?.rows[0];
-  const samples =
-    row?.first_id && row.first_at && row.last_id && row.last_at
-      ? { firstId: row.first_id, firstAt: row.first_at, lastId: row.last_id, lastAt: row.last_at }
-      : undefined;
+  const samples = samplesOf(row);
   const blocked: Sql = { ...sql`NULL`, obstacle: obstacleOf(state, row?.oldest_at) };
   const sample = (id: string): Sql => ({ ...integer(id), identity: from.text + to.text, readsSamples: true });
   const hasInterval = samples && samples.firstId !== samples.lastId;

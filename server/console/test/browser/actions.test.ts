@@ -147,9 +147,10 @@ async function fireOnSessions(rule: string): Promise<string> {
 }
 
 test('a report counts the findings of rules, and Back returns to it', async () => {
+  // The report must include the samples that are newer than the page.
+  await tab.go('reports');
   await fireOnSessions('any_session');
   await takeSamples(6);
-  await tab.go('reports');
   await button(page, 'Create report').click();
   await sees(tab.panel('Report findings'), /found nothing.*, but rules reported \d+ finding/);
   const { findings } = JSON.parse(await tab.download('Download JSON')) as Report;

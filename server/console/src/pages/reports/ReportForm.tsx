@@ -34,12 +34,12 @@ function comparison(reference: string, samples: Samples, custom: { from: string;
 
 interface Props {
   isRunning: boolean;
-  onSubmit: (request: ReportRequest) => void;
+  onSubmit: (requestFor: (samples: Samples) => ReportRequest) => void;
   onCancel: () => void;
 }
 
 export function ReportForm({ isRunning, onSubmit, onCancel }: Props) {
-  const { samples, firstSample, atMs, rangeS } = useTime();
+  const { samples: shown, firstSample, atMs, rangeS } = useTime();
   const [nodes, setNodes] = useParam('nodes');
   const [reference, setReference] = useParam('compare');
   const [custom, setCustom] = useState(() => {
@@ -58,9 +58,10 @@ export function ReportForm({ isRunning, onSubmit, onCancel }: Props) {
   );
   const submit = (event: Event) => {
     event.preventDefault();
-    if (!samples) return;
-    const range = { from: toRfc3339(samples.firstAt), to: toRfc3339(samples.lastAt) };
-    onSubmit({ ...range, ...comparison(reference, samples, custom), nodes: nodes ? [nodes] : [] });
+    onSubmit((samples) => {
+      const range = { from: toRfc3339(samples.firstAt), to: toRfc3339(samples.lastAt) };
+      return { ...range, ...comparison(reference, samples, custom), nodes: nodes ? [nodes] : [] };
+    });
   };
   const timeField = (end: 'from' | 'to') => (
     <label class="field">
@@ -78,9 +79,7 @@ export function ReportForm({ isRunning, onSubmit, onCancel }: Props) {
   return (
     <Card
       title="Workload report"
-      subtitle={
-        samples && `${formatTime(samples.firstAt)} to ${formatTime(samples.lastAt)}. The time picker sets the range.`
-      }
+      subtitle={shown && `${formatTime(shown.firstAt)} to ${formatTime(shown.lastAt)}. The time picker sets the range.`}
     >
       {obstacle?.kind === 'unavailable' && <Notice tone="neutral">{obstacle.message}</Notice>}
       <form class="form-row" onSubmit={submit}>

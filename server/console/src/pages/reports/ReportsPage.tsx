@@ -7,7 +7,7 @@ import { Empty, Loading, Notice } from '../../components/messages';
 import { localizeTimes } from '../../lib/format';
 import { parseExact } from '../../lib/json';
 import { Scope } from '../../state/scope';
-import { useTime } from '../../state/time';
+import { readSamples, useTime, type Samples } from '../../state/time';
 import { useAction } from '../../state/useAction';
 import { ReportForm } from './ReportForm';
 import { ReportSections } from './ReportSections';
@@ -24,13 +24,14 @@ interface Created {
 let latest: Created | undefined;
 
 export function ReportsPage() {
-  const { atMs, rangeS } = useTime();
-  const selection = `${atMs} ${rangeS}`;
+  const time = useTime();
+  const selection = `${time.atMs} ${time.rangeS}`;
   const action = useAction<Created>();
   const { isRunning, error } = action;
-  const create = (request: ReportRequest) => {
+  const create = (requestFor: (samples: Samples) => ReportRequest) => {
     latest = undefined;
     action.start(async (signal) => {
+      const request = requestFor(await readSamples(time, signal));
       const report = parseExact(await fetchReport(request, 'json', signal)) as Report;
       latest = { request, report, selection };
       return latest;
