@@ -189,9 +189,14 @@ impl Fleet {
         }
         ensure!(self.values(key)? == before, "{key} was not restored");
         self.run_evidence(id).await?;
-        // Require that a changed metric caused the rollback. If the server rejected the value, the metric comparison
-        // was not tested.
-        Ok(verdict.starts_with("rolled back at stage 1") && verdict.contains(" went from "))
+
+        // The harm must have been seen: by the guard, or by the agent's login after the change. A value that the
+        // server itself rejects would test neither.
+        let locked_out = format!(
+            "SELECT 1 FROM config_change_nodes WHERE change_id = {id} AND error LIKE 'a new connection failed%'"
+        );
+        let was_seen = verdict.contains(" went from ") || self.client.query(&locked_out).await?.row_count() > 0;
+        Ok(verdict.starts_with("rolled back at stage 1") && was_seen)
     }
 
     async fn completes(&mut self, value: usize, surge: u64) -> anyhow::Result<bool> {
