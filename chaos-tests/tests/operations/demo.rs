@@ -99,6 +99,27 @@ fn failover_scenario_elects_another_leader_and_loses_no_push() -> anyhow::Result
     Ok(())
 }
 
+#[test]
+#[ignore = "area tier"]
+fn service_scenario_fails_requests_only_in_the_crash_and_finds_the_setting_better() -> anyhow::Result<()> {
+    let by_version = "SELECT version, SUM(requests) > 100 AS served \
+                      FROM totals_by_version('http', NOW() - INTERVAL 1 HOUR, NOW()) GROUP BY 1 ORDER BY 1";
+    let output = Command::new(binary("unumd")?)
+        .args(["demo", "--scenario", "service", "--format", "csv", "-e", by_version])
+        .args(["-e", "SELECT state, verdict FROM inspection.rollouts"])
+        .output()?;
+    let (stdout, stderr) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+    assert_eq!(output.status.code(), Some(0), "{stderr}");
+    assert_eq!(stdout, "version,served\n1.0,1\n2.0,1\nstate,verdict\ncompleted,better\n", "{stderr}");
+    for (step, has_failures) in [("Deploy", false), ("Crash", true), ("Drain", false), ("Setting", false)] {
+        let prefix = format!("{step}: ");
+        let tally = stderr.lines().find_map(|line| line.strip_prefix(&prefix)).with_context(|| stderr.clone())?;
+        assert_eq!(!tally.starts_with("0 of "), has_failures, "{stderr}");
+    }
+    assert!(stderr.contains("Verdict: better"), "{stderr}");
+    Ok(())
+}
+
 /// The text in the column `v` of each row.
 async fn values(client: &Client, sql: &str) -> anyhow::Result<Vec<String>> {
     let result = client.query(sql).await.with_context(|| sql.to_owned())?;
@@ -166,6 +187,18 @@ async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     }
     let stuck = "SELECT node_id AS v FROM cluster_processlist WHERE transaction_s > 10";
     await_values(&client, stuck, &[]).await?;
+
+    // The bad plan is no longer new when the value is set a second time.
+    let sample = async || {
+        anyhow::Ok(client.query("CREATE SAMPLE").await?.rows().next().context("no row")?.get::<u64>("sample_id")?)
+    };
+    let before = sample().await?;
+    client.query("SET CONFIG 'sim_billing_2' random_page_cost = 40 WAIT").await?;
+    let samples = format!("SELECT CONCAT(MAX(sample_id) > {before} + 3) AS v FROM information_schema.history_samples");
+    await_values(&client, &samples, &["1"]).await?;
+    let again = format!("SELECT cause AS v FROM diagnose({before}, NOW()) WHERE node_id = 'sim_billing_2'");
+    let causes = values(&client.clone().with_timeout(Duration::from_secs(180)), &again).await?;
+    assert!(!causes.is_empty() && causes.iter().all(|cause| cause.contains("random_page_cost")), "{causes:?}");
 
     let latest_change = async || values(&client, "SELECT CONCAT(MAX(id)) AS v FROM config_changes").await;
     let changed = "SELECT node_type AS v FROM cluster_config WHERE `key` = 'work_mem' AND value = '64MB'";

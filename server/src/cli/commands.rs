@@ -145,7 +145,7 @@ fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
 async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
     let default_log = match cli.command {
         Command::Serve(_) => "info,openraft=error",
-        Command::Demo(_) => "off",
+        Command::Demo(_) | Command::DemoBackend { .. } => "off",
         Command::Check(_) | Command::Restore(_) | Command::Recover(_) | Command::TestAlert { .. } => "error",
     };
     telemetry::init_logs(cli.log.as_deref().unwrap_or(default_log), cli.log_format, log.clone())
@@ -157,6 +157,7 @@ async fn run(cli: Cli, log: LogLines, program: &Program) -> anyhow::Result<()> {
         Command::Demo(args) => {
             demo::run(args.scenario, args.first_port, &args.execute, args.format, telemetry, program).await
         }
+        Command::DemoBackend { endpoints, id, release } => demo::run_backend(&endpoints, &id, &release).await,
         Command::Check(args) => {
             let report = check::run(&args.data_dir, args.key_file.as_deref()).await?;
             writeln!(std::io::stdout(), "{report}")?;

@@ -52,6 +52,9 @@ pub(super) enum Command {
     },
     /// Run a temporary three-replica cluster on loopback, print the URL of its web console and open the SQL prompt.
     Demo(DemoArgs),
+    /// A process of the demo's scenario `service`.
+    #[command(hide = true)]
+    DemoBackend { endpoints: String, id: String, release: String },
 }
 
 /// The value of `--id` that selects [`Id::Auto`].
@@ -231,7 +234,7 @@ pub(super) struct DemoArgs {
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
     pub(super) format: Format,
-    /// Add simulated nodes and play a scenario. With -e, the SQL runs after the scenario's last step. Without -e and a
+    /// Add nodes and play a scenario. With -e, the SQL runs after the scenario's last step. Without -e and a
     /// terminal, the demo runs until it receives a signal.
     #[arg(long, value_enum)]
     pub(super) scenario: Option<demo::Scenario>,

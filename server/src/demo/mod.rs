@@ -8,6 +8,7 @@ mod cluster;
 mod failover;
 mod incident;
 mod program;
+mod service;
 mod simulation;
 
 use std::io::{IsTerminal, Write};
@@ -22,6 +23,8 @@ use unum_sdk::Client;
 use self::cluster::{Cluster, REPLICAS};
 use self::failover::Failover;
 use self::incident::Incident;
+use self::service::Service;
+pub(crate) use self::service::run_backend;
 use crate::telemetry::Telemetry;
 
 /// The replicas and the program.
@@ -36,13 +39,15 @@ const SUGGESTIONS: &str = "Try these statements:
 /// How long the replicas may take to elect a leader and publish themselves, on a machine that is busy.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Simulated nodes, and what happens to them.
+/// Further nodes, and what happens to them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Scenario {
     /// Twelve databases with a bad setting, a slow statement, a blocking chain and an outage
     Incident,
     /// Five programs push while the leader crashes and restarts, and every read is checked
     Failover,
+    /// Six backends serve requests through a deploy, a crash, a drain and the rollout of a setting
+    Service,
 }
 
 /// Starts the cluster, runs `statements` or the prompt, and stops it.
@@ -66,18 +71,27 @@ pub(crate) async fn run(
     let client = Client::connect(&endpoints).await?;
     let node = self::program::start(&endpoints)?;
     let failover = (scenario == Some(Scenario::Failover)).then(|| Failover::start(&endpoints)).transpose()?;
+    let mut service = None;
     let session = async {
         wait_until_all_published(&client).await?;
         // With -e, the cluster stops before anyone could open the console.
         if statements.is_empty() {
             print_status(&format!("Console: {}\nEndpoints: {}", cluster.console(), endpoints.join(",")));
         }
-        if let Some(failover) = &failover {
-            tokio::select! {
-                played = failover.play(&mut cluster) => played?,
-                // The prompt, where Ctrl-C only cancels a query, comes after the scenario.
-                interrupted = tokio::signal::ctrl_c() => return Ok(interrupted?),
+        let play = async {
+            if scenario == Some(Scenario::Service) {
+                service.insert(Service::start(&client, &endpoints).await?).play().await?;
             }
+            match &failover {
+                Some(failover) => failover.play(&mut cluster).await,
+                None => Ok(()),
+            }
+        };
+        tokio::select! {
+            biased;
+            played = play => played?,
+            // The prompt, where Ctrl-C only cancels a query, comes after the scenario.
+            interrupted = tokio::signal::ctrl_c() => return Ok(interrupted?),
         }
         tokio::select! {
             used = use_cluster(&client, scenario, statements, format) => used,
@@ -88,6 +102,9 @@ pub(crate) async fn run(
         used = session => used,
         _ = stop => Ok(()),
     };
+    if let Some(service) = service {
+        service.stop().await?;
+    }
     tokio::task::spawn_blocking(move || {
         node.stop();
         failover.into_iter().for_each(Failover::stop);
@@ -105,7 +122,7 @@ async fn use_cluster(
 ) -> anyhow::Result<()> {
     let incident = match scenario {
         Some(Scenario::Incident) => Some(Incident::prepare(client).await?),
-        Some(Scenario::Failover) | None => None,
+        Some(Scenario::Failover | Scenario::Service) | None => None,
     };
     let mut out = std::io::stdout();
     let script = Script { format, force: false, output: None, file: None };
