@@ -87,6 +87,28 @@ async fn sealed_and_open_history_blocks_are_readable() -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn upgrade_status_names_the_views_and_rules_to_review() -> anyhow::Result<()> {
+    let mut fixture = Fixture::open("26150cc7", "history")?;
+    fixture.cluster.start_all().await?;
+    let client = fixture.cluster.client_of_all()?;
+    let to_review = || -> anyhow::Result<Vec<String>> {
+        let status = fixture.unum(&["upgrade", "status"])?;
+        Ok(status.lines().filter_map(|line| line.strip_prefix("review ")).map(str::to_owned).collect())
+    };
+    let [rule, view] = ["rule backlog", "view busy"]
+        .map(|name| format!("{name}: unlike a new one, it includes the rows of stopped and down nodes"));
+    assert_eq!(to_review()?, [rule.clone(), view]);
+
+    client.finalize_upgrade().await?;
+    client.query("CREATE OR REPLACE VIEW busy AS SELECT node_id, sent FROM cluster_queues").await?;
+    assert_eq!(to_review()?, [rule]);
+
+    client.query("DROP TABLE cluster_queues").await?;
+    assert!(to_review()?[0].starts_with("view busy: it fails: "), "{:?}", to_review()?);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn encrypted_history_is_readable() -> anyhow::Result<()> {
     verify("history-encrypted").await
 }

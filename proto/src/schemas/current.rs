@@ -169,7 +169,7 @@ pub const TABLE_DEFINITIONS: PublishedTable = PublishedTable {
         (
             "details",
             Text,
-            "Sorted lines with further properties, such as partitions and column order; NULL before 0.5.0",
+            "Sorted lines with further properties, such as partitions and column order; NULL if the agent does not collect them",
         ),
         ("is_server_complete", Bool, "Whether every table of the server has a row; NULL if unknown"),
     ],

@@ -11,7 +11,7 @@ use unum_proto::typed_rows;
 use super::entry::Entry;
 use super::information_schema::pushed::instance;
 use super::read_context::{ReadContext, Reads, RowIter, SystemTable};
-use super::{collectors, rollouts, service_changes, verdicts};
+use super::{collectors, outdated_definitions, rollouts, service_changes, verdicts};
 use crate::statement::view::{quoted_name, quoted_text};
 
 /// The number of sample intervals without a rule evaluation after which findings are reported as stale.
@@ -32,6 +32,7 @@ pub(super) const ENTRIES: &[Entry] = &[
     Entry::streamed(&rollouts::EVIDENCE, rollouts::evidence_rows),
     Entry::streamed(&verdicts::TABLE, verdicts::rows),
     Entry::streamed(&service_changes::TABLE, service_changes::rows),
+    Entry::streamed(&outdated_definitions::TABLE, outdated_definitions::rows),
     Entry::small(&collectors::COLLECTORS),
     Entry::streamed(&collectors::NODES, collectors::node_rows),
 ];
@@ -65,7 +66,7 @@ fn evaluated_at_us(rule: &Rule) -> Option<i64> {
 
 /// Returns the rules that the reader may see: all built-in rules, whose text is public, and the rules whose input
 /// tables are visible.
-fn visible_rules(view: &ReadContext) -> impl Iterator<Item = (&Rule, &RuleDefinition)> {
+pub(super) fn visible_rules(view: &ReadContext) -> impl Iterator<Item = (&Rule, &RuleDefinition)> {
     let rules = view.state.rules().all().filter_map(|(_, rule)| Some((rule, rule.definition.as_ref()?)));
     rules.filter(|(rule, definition)| rule.is_builtin || is_visible(&definition.reads, view.rights()))
 }

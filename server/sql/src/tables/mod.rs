@@ -24,6 +24,7 @@ pub(crate) mod inspection;
 mod last_known;
 pub mod lookup;
 pub mod mysql_user;
+mod outdated_definitions;
 pub(crate) mod overdue;
 pub mod parameter;
 mod parts;
