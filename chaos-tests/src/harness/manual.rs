@@ -41,7 +41,8 @@ pub fn files(dir: &Path) -> Result<Vec<PathBuf>> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let (path, kind) = (entry.path(), entry.file_type()?);
-        let is_ignored = [".git", "target", "chaos-out", "node_modules"].iter().any(|name| path.ends_with(name));
+        let is_ignored =
+            [".git", "target", "chaos-out", "node_modules", "__pycache__"].iter().any(|name| path.ends_with(name));
         if kind.is_file() {
             found.push(path);
         } else if kind.is_dir() && !is_ignored && !path.join("CACHEDIR.TAG").exists() {

@@ -179,6 +179,9 @@ async fn config_changes_converge_through_agent_downtime_and_failover() -> anyhow
     let back = client.query(&format!("ROLLBACK CHANGE {level} WAIT 30s")).await?;
     assert_eq!(column::<String>(&back, "state")?, ["applied", "applied"], "{back:?}");
     assert_eq!((agents.text("tikv_1")?, agents.text("tikv_2")?), (TOML.to_owned(), TOML.to_owned()));
+    assert_eq!(states(&client, level).await?, ["tikv_1 rolled back", "tikv_2 rolled back"]);
+    let changes = texts(&client, "SELECT state FROM config_changes ORDER BY id").await?;
+    assert_eq!(changes, ["rolled back", "failed", "done"]);
     Ok(())
 }
 
