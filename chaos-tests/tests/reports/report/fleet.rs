@@ -85,9 +85,9 @@ fn tables(node: &str, step: usize) -> Vec<TableSnapshot> {
                 built_in("status", [with(active, "number", seconds as f64 * 1e3)]),
             ]
         }
-        // On every shard, a setting changes, and 100 executions take 100 s instead of 1 s. Shard 0 is worst.
+        // On every shard, a setting changes, and 100 executions take 100 s instead of 1 s. Shard 5 is worst.
         _ => {
-            let seconds = of([1, 2, if node == "mysql/s0" { 202 } else { 102 }]);
+            let seconds = of([1, 2, if node == "mysql/s5" { 202 } else { 102 }]);
             let setting = ConfigEntry::new("optimizer", if step < 2 { "old" } else { "new" }, ConfigType::Text);
             let position = ConfigEntry::new("gtid_executed", step.to_string(), ConfigType::Text);
             // `session_samples` records the same database time as the slow statement. The report must not list that
@@ -147,7 +147,7 @@ async fn report_ranks_and_groups_findings_and_omits_data_that_the_user_may_not_r
     let expected = json!([
         ["node_down", "host/gone", 0, null],
         ["replication", "redis/r", 0, null],
-        ["slower_statement", "mysql/s0", SHARDS - 1, 2580],
+        ["slower_statement", "mysql/s5", SHARDS - 1, 2580],
         ["failing_statement", "mysql/busy", 0, null],
         ["waits", "postgres/p", 0, 200],
         ["new_statement", "redis/r", 0, 500],
@@ -170,7 +170,7 @@ async fn report_ranks_and_groups_findings_and_omits_data_that_the_user_may_not_r
     assert!(has(&only(&findings[1]["changes"], "redis/r", "kind", "new_statement")["statement"], "keys"));
 
     let top = &table(&report, "top_statements")["rows"];
-    assert_eq!(only(top, "mysql/s0", "digest", "hot")["executions"], 100 * SHARDS);
+    assert_eq!(only(top, "mysql/s5", "digest", "hot")["executions"], 100 * SHARDS);
     assert_eq!(only(top, "tidb/t", "digest", HOSTILE_DIGEST)["executions"], 30);
     let reset = only(top, "redis/r", "digest", "get");
     assert_eq!([&reset["executions"], &reset["is_lower_bound"]], [40, 1]);
