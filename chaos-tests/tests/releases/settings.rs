@@ -55,8 +55,13 @@ async fn upgraded(kind: &str) -> Result<(Fixture, Client)> {
 /// Rolls back the last change of a key.
 async fn roll_back(client: &Client, key: &str) -> Result<()> {
     let sql = format!("SELECT MAX(change_id) AS id FROM config_change_nodes WHERE `key` = '{key}'");
-    let result = client.query(&format!("ROLLBACK CHANGE {} WAIT 30s", first::<u64>(client, &sql, "id").await?)).await?;
+    let id: u64 = first(client, &sql, "id").await?;
+    let result = client.query(&format!("ROLLBACK CHANGE {id} WAIT 30s")).await?;
     assert!(result.warnings.is_empty(), "{key}: {:?}", result.warnings);
+
+    // The upgrade is not finalized, so the earlier release's replicas and clients must know every state.
+    let undone = format!("SELECT 1 FROM config_change_nodes WHERE change_id = {id} AND state = 'rolled back'");
+    assert_eq!(client.query(&undone).await?.row_count(), 0, "{key}");
     Ok(())
 }
 

@@ -23,10 +23,8 @@ typed_rows! {
             _ => Some("running"),
         });
         let held = state.is_change_held(id).then_some("held");
-        let state_name = match (held.or(of_rollout).unwrap_or_else(|| state_of(change, targets.clone())), rollback) {
-            ("done" | "needs restart", Some(rollback)) => rollbacks::progress(state, rollback),
-            (own, _) => own,
-        };
+        let undone = rollback.map(|rollback| rollbacks::progress(state, rollback));
+        let state_name = held.or(of_rollout).unwrap_or_else(|| state_of(change, targets.clone(), undone));
         let rollback_of = match change.kind {
             Kind::Set => None,
             Kind::Rollback { of } => Some(of),
@@ -57,16 +55,22 @@ pub static TABLE: SystemTable = SystemTable {
     rows: |view| rows(view).collect(),
 };
 
-/// The state of a change, from those of its targets.
-fn state_of<'a>(change: &ConfigChange, targets: impl Iterator<Item = &'a Target> + Clone) -> &'static str {
+/// The state of a change, from those of its targets. `undone` is the progress of its rollback.
+fn state_of<'a>(
+    change: &ConfigChange,
+    targets: impl Iterator<Item = &'a Target> + Clone,
+    undone: Option<&'static str>,
+) -> &'static str {
     let any = |is: fn(&TargetState) -> bool| targets.clone().any(|target| is(&target.state));
     match change.phase {
         Phase::Cancelled => "cancelled",
         Phase::Running if any(TargetState::is_open) => "running",
         _ if any(is_failed) => "failed",
         Phase::Canary if any(TargetState::is_open) => "canary",
-        _ if any(|state| *state == TargetState::Decided(ConfigOutcome::NeedsRestart)) => "needs restart",
-        _ => "done",
+        _ if any(|state| *state == TargetState::Decided(ConfigOutcome::NeedsRestart)) => {
+            undone.unwrap_or("needs restart")
+        }
+        _ => undone.unwrap_or("done"),
     }
 }
 

@@ -4,14 +4,18 @@ use std::collections::BTreeMap;
 
 use unum_catalog::State;
 use unum_catalog::settings::{Kind, TargetState};
-use unum_proto::model::ChangeId;
+use unum_proto::model::{ChangeId, FeatureLevel};
 
 use super::changes::is_failed;
 
 pub(crate) const ROLLED_BACK: &str = "rolled back";
 
-/// The latest rollback of each change that has one.
+/// The latest rollback of each change that has one. Below level 6 there are none, so that the replicas of both releases
+/// show the same states during an upgrade.
 pub(super) fn latest(state: &State) -> BTreeMap<ChangeId, ChangeId> {
+    if state.level() < FeatureLevel::V6 {
+        return BTreeMap::new();
+    }
     let rollbacks = state.config.changes.iter().filter_map(|(id, change)| match change.kind {
         Kind::Set => None,
         Kind::Rollback { of } => Some((of, *id)),
