@@ -42,22 +42,22 @@ pub(super) fn rows(view: &ReadContext) -> RowIter<'_> {
 /// The features of [`Dialect::Original`] that a text may use. It is not planned, because its tables may be missing.
 fn differences(text: &str, is_pushed: impl Fn(&str) -> bool) -> Vec<&'static str> {
     let Ok(tokens) = Tokens::parse(text) else { return vec!["it cannot be parsed"] };
+    let of_table = |token: &Token| {
+        let Token::Word(word) = token else { return None };
+        match word.value.to_lowercase().as_str() {
+            "nodes" => Some("it includes removed nodes"),
+            name if name == HISTORY || cluster_table(name).is_some_and(&is_pushed) => {
+                Some("it includes the rows of stopped and down nodes")
+            }
+            _ => None,
+        }
+    };
+
     let mut differences = Vec::new();
     for token in tokens.all() {
-        let difference = match &token.token {
-            Token::StringConcat => "its || may join conditions as text",
-            Token::Word(word) => match word.value.to_lowercase().as_str() {
-                "any_value" => "its ANY_VALUE always aggregates",
-                "found_rows" => "its FOUND_ROWS() is 0",
-                "nodes" => "it includes removed nodes",
-                name if name == HISTORY || cluster_table(name).is_some_and(&is_pushed) => {
-                    "it includes the rows of stopped and down nodes"
-                }
-                _ => continue,
-            },
-            _ => continue,
-        };
-        if !differences.contains(&difference) {
+        if let Some(difference) = Dialect::original_meaning(&token.token).or_else(|| of_table(&token.token))
+            && !differences.contains(&difference)
+        {
             differences.push(difference);
         }
     }
@@ -71,6 +71,7 @@ mod tests {
         for (text, expected) in [
             ("SELECT * FROM `cluster_queues` a JOIN unum.CLUSTER_QUEUES b", &["stopped and down"][..]),
             ("SELECT ANY_VALUE(id) FROM nodes WHERE a = 1 || b = 2", &["ANY_VALUE", "removed nodes", "||"]),
+            ("SELECT ROW_COUNT(), FOUND_ROWS()", &["ROW_COUNT", "FOUND_ROWS"]),
             ("SELECT depth FROM history.queues", &["stopped and down"]),
             ("SELECT cluster_id, 'nodes || cluster_queues' FROM replicas -- ANY_VALUE", &[]),
         ] {
