@@ -21,6 +21,9 @@ const POLL: Duration = Duration::from_millis(100);
 const FIRST_PORT: u16 = 7400;
 pub const PORT_COUNT: u16 = 37;
 
+/// The languages of the blocks that a tutorial shows but does not run.
+const ILLUSTRATIONS: [&str; 8] = ["console", "go", "ini", "nginx", "python", "rust", "sql", "toml"];
+
 /// The repository root. Resolved at run time, because several checkouts may share a target directory.
 pub fn root() -> Result<PathBuf> {
     Ok(std::fs::canonicalize(super::source_path("."))?)
@@ -225,6 +228,27 @@ impl Shell {
             ensure!(started.elapsed() < STEP_TIMEOUT, "expected:\n{expected}actual:\n{actual}");
             sleep(poll_pause(started, checked));
         }
+    }
+
+    /// Runs a page's `sh` blocks, after `map` has changed their addresses. One that a `text` block follows is repeated
+    /// until it has that result.
+    pub fn follow(&mut self, page: &str, map: impl Fn(&str) -> Result<String>) -> Result<()> {
+        let blocks = Page::parse(&read(&root()?.join(page))?).blocks;
+        ensure!(blocks.iter().any(|block| block.language == "text"), "{page} has no results to check");
+        let mut blocks = blocks.iter().peekable();
+        while let Some(Block { line, language, text }) = blocks.next() {
+            if language != "sh" {
+                ensure!(ILLUSTRATIONS.contains(&language.as_str()), "{page}:{line}: this block would not be checked");
+                continue;
+            }
+            let script = map(text)?;
+            let outcome = match blocks.next_if(|next| next.language == "text") {
+                Some(result) => self.await_result(&script, &result.text),
+                None => self.run(&script),
+            };
+            outcome.with_context(|| format!("{page}:{line}:\n{script}{}", self.logs()))?;
+        }
+        Ok(())
     }
 
     /// The last lines of the session's output and of each log file.

@@ -36,6 +36,8 @@ async fn team_has_the_rules_and_events_of_its_own_type_only() -> Result<()> {
         assert_fails(team.query(&format!("RECORD EVENT 'foreign' {target}")).await, "team may not");
         root.query(&format!("RECORD EVENT 'foreign' {target}")).await?;
     }
+    let alternatives = "requires CONFIG ON TYPE db, or PUSH AS TYPE db, or NODE_ADMIN";
+    assert_fails(team.query("RECORD EVENT 'foreign' ON TYPE db").await, alternatives);
     assert_fails(root.query("RECORD EVENT 'typo' ON TYPE wbe").await, "unknown node type wbe");
     let changes = texts(&team, "SELECT description FROM inspection.service_changes ORDER BY time").await?;
     assert_eq!(changes, ["version 1.0", "deploy: own type", "note: own node"]);

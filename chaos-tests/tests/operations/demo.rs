@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use unum_chaos_tests::harness::cluster::{Process, binary, ports, run, signal, until, until_in};
 use unum_chaos_tests::harness::http::Http;
+use unum_chaos_tests::harness::query::first;
 use unum_client::Client;
 
 #[tokio::test]
@@ -189,10 +190,7 @@ async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     await_values(&client, stuck, &[]).await?;
 
     // The bad plan is no longer new when the value is set a second time.
-    let sample = async || {
-        anyhow::Ok(client.query("CREATE SAMPLE").await?.rows().next().context("no row")?.get::<u64>("sample_id")?)
-    };
-    let before = sample().await?;
+    let before: u64 = first(&client, "CREATE SAMPLE", "sample_id").await?;
     client.query("SET CONFIG 'sim_billing_2' random_page_cost = 40 WAIT").await?;
     let samples = format!("SELECT CONCAT(MAX(sample_id) > {before} + 3) AS v FROM information_schema.history_samples");
     await_values(&client, &samples, &["1"]).await?;

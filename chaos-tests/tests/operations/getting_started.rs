@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use unum_chaos_tests::harness::cluster::ports;
 use unum_chaos_tests::harness::databases::{Database, Kind};
 use unum_chaos_tests::harness::host::{missing, skip};
-use unum_chaos_tests::harness::manual::{Block, PORT_COUNT, Page, Shell, map_ports, read, root};
+use unum_chaos_tests::harness::manual::{PORT_COUNT, Page, Shell, map_ports, read, root};
 use unum_chaos_tests::harness::source_path;
 
 use crate::agent::add_database::require_passwords;
@@ -105,22 +105,6 @@ async fn a_secure_cluster_with_a_database_and_a_login_takes_eight_commands() -> 
     check_console(&mut workstation, "secure", &format!("{url} {user}"))
 }
 
-/// Runs a page's `sh` blocks. One that a `text` block follows is repeated until it has that result.
-fn follow(shell: &mut Shell, page: &str, map: impl Fn(&str) -> Result<String>) -> Result<()> {
-    let blocks = Page::parse(&read(&root()?.join(page))?).blocks;
-    ensure!(blocks.iter().any(|block| block.language == "text"), "{page} has no results to check");
-    let mut blocks = blocks.iter().peekable();
-    while let Some(Block { line, text, .. }) = blocks.find(|block| block.language == "sh") {
-        let script = map(text)?;
-        let outcome = match blocks.next_if(|next| next.language == "text") {
-            Some(result) => shell.await_result(&script, &result.text),
-            None => shell.run(&script),
-        };
-        outcome.with_context(|| format!("{page}:{line}:\n{script}{}", shell.logs()))?;
-    }
-    Ok(())
-}
-
 #[test]
 #[ignore = "area tier"]
 fn tutorial_runs_in_order() -> Result<()> {
@@ -143,7 +127,7 @@ fn tutorial_runs_in_order() -> Result<()> {
     shell.run(&format!("cat >quick_start.py <<'EOF'\n{program}EOF\n"))?;
 
     for page in ["START", "PUBLISH", "QUERY", "FOLLOW", "CONFIGURE", "OPERATE"] {
-        follow(&mut shell, &format!("docs/{page}.md"), map)?;
+        shell.follow(&format!("docs/{page}.md"), map)?;
     }
     shell.run("test -z \"$(jobs -pr)\"").context("the tutorial leaves processes running")
 }
@@ -154,6 +138,6 @@ async fn database_tutorial_runs_in_order() -> Result<()> {
     let Some(database) = Database::start_current(Kind::Postgres, &[]).await? else { return Ok(()) };
     let (mut shell, first_port) = (Shell::start()?, ports::free_in_a_row(PORT_COUNT)?);
     let map = |script: &str| -> Result<String> { Ok(map_database(&map_ports(script, first_port)?, &database)) };
-    follow(&mut shell, "docs/databases/TUTORIAL.md", map)?;
+    shell.follow("docs/databases/TUTORIAL.md", map)?;
     shell.run("test -z \"$(jobs -pr)\"").context("the tutorial leaves processes running")
 }

@@ -115,6 +115,11 @@ impl Samples {
         self.0.iter().find(|sample| sample.id > id).copied()
     }
 
+    /// The first sample that shows what happened in `range`.
+    pub(crate) fn first_to_show(&self, range: &Range) -> Sample {
+        self.after(range.first_sample).unwrap_or(Sample { id: range.last_sample, at: range.to })
+    }
+
     /// The earliest sample in the `seconds` before `range`. Falls back to the first sample of `range`.
     pub(crate) fn before(&self, range: &Range, seconds: f64) -> Sample {
         let is_near = |sample: &&Sample| sample.id < range.first_sample && sample.at >= range.from.plus(-seconds);

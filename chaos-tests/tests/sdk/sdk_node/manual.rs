@@ -1,6 +1,6 @@
 //! The code in the README and the SDK's pages. `.ci/outside` builds it as a dependency of other projects.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use unum_chaos_tests::harness::cluster::{binary, ports};
 use unum_chaos_tests::harness::host::{missing, skip};
 use unum_chaos_tests::harness::manual::{PORT_COUNT, Page, Shell, map_ports, read, root};
@@ -80,15 +80,7 @@ fn first_page_and_the_examples_run_as_written() -> Result<()> {
         let code = map_ports(&read(&package.join("examples").join(name))?, port)?;
         shell.run(&format!("cat >{name} <<'EOF'\n{code}EOF\n"))?;
     }
-    let blocks = Page::parse(&read(&root()?.join("docs/START.md"))?).blocks;
-    for (position, block) in blocks.iter().enumerate().filter(|(_, block)| block.language == "sh") {
-        let script = map_ports(&block.text, port)?;
-        let ran = match blocks.get(position + 1).filter(|next| next.language == "text") {
-            Some(result) => shell.await_result(script.trim_end(), &result.text),
-            None => shell.run(&script),
-        };
-        ran.with_context(|| format!("docs/START.md:{}{}", block.line, shell.logs()))?;
-    }
+    shell.follow("docs/START.md", |script| map_ports(script, port))?;
     shell.run(&format!("{} >web_1.log &", example("quick_start")?))?;
     shell.await_result("unum sql -e 'SELECT COUNT(*) AS n FROM cluster_queues'", "│ n │\n│ 2 │\n")?;
     for decode in [example("decode")?, "python3 decode.py".to_owned()] {

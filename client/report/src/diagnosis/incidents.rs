@@ -334,8 +334,7 @@ impl Incident {
         );
         let is_other = |id| self.0.iter().all(|member| member.cause_id() != Some(id));
         let last_seen = self.0.iter().map(|member| member.symptom.range.to).fold(symptom.range.to, Ord::max);
-        let first_seen =
-            samples.after(symptom.range.first_sample).map_or(symptom.range.last_sample, |sample| sample.id);
+        let first_seen = samples.first_to_show(&symptom.range).id;
         Finding {
             kind: symptom.kind,
             severity: severity.name(),

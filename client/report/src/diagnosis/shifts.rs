@@ -87,12 +87,11 @@ pub(super) fn elsewhere<'a>(
     let mut changes: Vec<Change> = Vec::new();
     for Symptom { claim, range, .. } in others {
         if changes.len() < SHIFTS_MAX && changes.iter().all(|change| change.node != claim.node) {
-            let first_seen = samples.after(range.first_sample).map_or(range.to, |sample| sample.at);
             changes.push(Change {
                 kind: "node",
                 node: claim.node.clone(),
                 other_nodes: 0,
-                time: claim.time.unwrap_or(first_seen),
+                time: claim.time.unwrap_or_else(|| samples.first_to_show(range).at),
                 is_time_exact: claim.time.is_some(),
                 text: claim.text.clone(),
                 statement: claim.statement.clone(),
