@@ -7,7 +7,7 @@
 //! The overrides and the query are one message, which PostgreSQL runs as one implicit transaction. The session is
 //! therefore never idle in a transaction, even if the agent stalls.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, SimpleQueryMessage};
@@ -32,6 +32,10 @@ pub(super) fn is_not_agent() -> String {
 
 /// The timeout for acquiring a lock.
 const LOCK_LIMIT: Duration = Duration::from_millis(500);
+
+/// The time within which a cancellation is attributed to an inherited timeout, and how often such a query is repeated.
+const EARLY: Duration = Duration::from_millis(50);
+const EARLY_RETRIES: usize = 2;
 
 /// The memory in which a query may keep a result before it writes a temporary file. It holds the texts of 5,000
 /// statements of 20 kB, and the server allocates only what a query needs.
@@ -200,7 +204,20 @@ impl Session {
 
     /// Like [`Self::rows`], with another time limit.
     pub(super) async fn rows_within(&self, sql: &str, limit: Duration) -> Result<Vec<Named>, tokio_postgres::Error> {
-        rows(&self.client, &with_overrides(sql, limit, &self.search_path)).await
+        self.overriding(&with_overrides(sql, limit, &self.search_path), limit).await
+    }
+
+    /// Runs a query that sets its own time limit. An inherited `statement_timeout` of a millisecond or so can cancel it
+    /// before it has done that, above all in a new session, so it is repeated after an early cancellation.
+    async fn overriding(&self, sql: &str, limit: Duration) -> Result<Vec<Named>, tokio_postgres::Error> {
+        for _ in 0..EARLY_RETRIES {
+            let early_end = Instant::now() + EARLY.min(limit);
+            match rows(&self.client, sql).await {
+                Err(error) if error.code() == Some(&SqlState::QUERY_CANCELED) && Instant::now() < early_end => {}
+                result => return result,
+            }
+        }
+        rows(&self.client, sql).await
     }
 
     /// Runs a query of `pg_settings`, overriding only `transaction_isolation`. The inherited `search_path` applies, so
@@ -215,7 +232,7 @@ impl Session {
                      WHERE (SELECT pg_catalog.set_config('statement_timeout', NULL, true)) IS NOT NULL",
                     self.limit.as_millis()
                 );
-                rows(&self.client, &retry).await
+                self.overriding(&retry, self.limit).await
             }
             result => result,
         }
