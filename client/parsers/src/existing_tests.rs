@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 use serde_json::json;
+use unum_proto::model::{Row, Value};
 
 use super::saved_files_tests::{config, shown};
 use super::*;

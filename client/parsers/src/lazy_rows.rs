@@ -29,7 +29,7 @@ struct Cursor {
 }
 
 impl LazyRows {
-    /// `types::convert` must have accepted the sheet with these columns.
+    /// `types::check` must have accepted the sheet with these columns.
     pub(super) fn new(sheet: Sheet, columns: &[Planned]) -> Self {
         let cursor =
             |(_, source): &Planned| source.map(|(position, conversion)| Cursor { position, conversion, next_cell: 0 });

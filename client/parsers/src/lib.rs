@@ -4,7 +4,7 @@
 //! 2. The [`Format`] is specified, or detected from the file name or the start of the text (`detect`).
 //! 3. The format's parser fills a `Sheet` with normalized column names and untyped cells, up to the size limits.
 //! 4. `infer` gives each column the type declared in [`Columns`], or the narrowest type that fits every value.
-//! 5. `types` converts the cells. A cell that does not fit is an error that reports its line, column and value.
+//! 5. `types` checks the cells, and `lazy_rows` converts them. A cell that does not fit is an error that reports its line, column and value.
 //!
 //! Where the input allows several readings, the table's `existing` columns decide. Otherwise the parser refuses a
 //! reading that would drop or change values, and warns about any other. Both name the line and the option. Inferred types depend
@@ -61,7 +61,7 @@ pub use pattern::LinePattern;
 pub use schema::Columns;
 pub use sheet::ROWS_MAX;
 pub use unum_host::TEXT_BYTES_MAX;
-use unum_proto::model::{Invalid, Row, TableName, TableSchema, Value};
+use unum_proto::model::{Invalid, TableName, TableSchema};
 use unum_sdk::Table;
 
 use self::sheet::Sheet;
@@ -123,15 +123,16 @@ struct Draft {
 }
 
 impl Draft {
-    /// Moves the messages into a result with these rows.
-    fn finish(&mut self, rows: Vec<Row>) -> Result<Parsed, ParseError> {
+    /// Checks the cells, and returns the empty table and its rows.
+    fn finish(mut self) -> Result<(Parsed, LazyRows), ParseError> {
+        types::check(&mut self.sheet, &self.columns)?;
         let columns = self.columns.iter().map(|(column, _)| column.clone()).collect();
         let table =
-            Table::of(TableSchema::new(self.name.clone(), columns)?, rows).with_declared_types(self.has_declared_types);
+            Table::of(TableSchema::new(self.name, columns)?, Vec::new()).with_declared_types(self.has_declared_types);
         let report = std::mem::take(&mut self.sheet.report);
         let format = self.format;
         let absent = self.columns.iter().filter(|(_, source)| source.is_none());
-        Ok(Parsed {
+        let parsed = Parsed {
             absent_columns: absent.map(|(column, _)| column.name.to_string()).collect(),
             table,
             format,
@@ -139,7 +140,8 @@ impl Draft {
             notes: report.notes,
             warnings: report.warnings,
             rounded_columns: report.rounded_columns,
-        })
+        };
+        Ok((parsed, LazyRows::new(self.sheet, &self.columns)))
     }
 }
 
@@ -165,10 +167,8 @@ impl Reading {
         bytes: &[u8],
         options: &Options,
     ) -> Result<Parsed, ParseError> {
-        let mut draft = self.draft(table, file, bytes, options)?;
-        let mut rows = vec![vec![Value::Null; draft.columns.len()]; draft.sheet.rows()];
-        types::convert(&mut draft.sheet, &draft.columns, |row, column, value| rows[row][column] = value)?;
-        draft.finish(rows)
+        let (parsed, rows) = self.parse_lazily(table, file, bytes, options)?;
+        Ok(Parsed { table: rows.fold(parsed.table, Table::row), ..parsed })
     }
 
     /// Like [`Reading::parse`], but the table is empty, and its rows are built on demand.
@@ -183,9 +183,7 @@ impl Reading {
         bytes: &[u8],
         options: &Options,
     ) -> Result<(Parsed, LazyRows), ParseError> {
-        let mut draft = self.draft(table, file, bytes, options)?;
-        types::convert(&mut draft.sheet, &draft.columns, |_, _, _| {})?;
-        Ok((draft.finish(Vec::new())?, LazyRows::new(draft.sheet, &draft.columns)))
+        self.draft(table, file, bytes, options)?.finish()
     }
 
     fn draft(&self, table: &str, file: Option<&Path>, bytes: &[u8], options: &Options) -> Result<Draft, ParseError> {

@@ -4,6 +4,7 @@
 use clap::Parser;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use unum_proto::model::Value;
 
 use super::*;
 
@@ -32,7 +33,7 @@ pub(super) fn parse_with(extension: &str, text: &str, flags: &[&str]) -> Result<
 
 /// The columns and rows, as in `a BIGINT, b TEXT | 1, "x" | 2, NULL`.
 pub(super) fn shown(parsed: Parsed) -> String {
-    let lines = parsed.preview(usize::MAX);
+    let lines = parsed.preview(std::iter::empty(), usize::MAX);
     let rows = lines[3..].iter().map(|row| row.trim_start());
     [lines[1].trim_start_matches("columns: ")].into_iter().chain(rows).collect::<Vec<_>>().join(" | ")
 }

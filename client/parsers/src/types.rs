@@ -1,4 +1,4 @@
-//! Conversion of a sheet's cells to typed rows.
+//! The types of a sheet's columns, and the check that its cells fit them.
 
 use unum_proto::model::limits::ROW_BYTES_MAX;
 use unum_proto::model::{Column, DataType, Invalid, Value};
@@ -30,27 +30,27 @@ pub(super) fn plan(sheet: &mut Sheet, declared: Option<&Columns>, options: &Opti
     Ok(columns)
 }
 
-/// Converts each cell and passes its row, column and value to `store`. Fails on the first cell that does not fit its
-/// column.
-pub(super) fn convert(
-    sheet: &mut Sheet,
-    columns: &[Planned],
-    mut store: impl FnMut(usize, usize, Value),
-) -> Result<(), Invalid> {
+/// Fails on the first cell that does not fit its column.
+pub(super) fn check(sheet: &mut Sheet, columns: &[Planned]) -> Result<(), Invalid> {
     let null_bytes = Value::Null.bytes();
     let mut row_bytes = vec![columns.len() * null_bytes; sheet.rows()];
-    for (index, (column, source)) in columns.iter().enumerate() {
+    for (column, source) in columns {
         let Column { name, data_type, nullable, .. } = column;
         let mut first_null_row = 0;
         if let Some((position, conversion)) = *source {
             for entry in sheet.entries(position) {
-                let value = conversion.value(entry).ok_or_else(|| {
-                    let what = format!("column {name} is {data_type}, not {}", quoted(entry.text));
-                    at(entry.line, what, remedy(*data_type, entry.text))
-                })?;
-                first_null_row += usize::from(entry.row == first_null_row && !matches!(value, Value::Null));
-                row_bytes[entry.row] += value.bytes() - null_bytes;
-                store(entry.row, index, value);
+                // Every cell fits these types, so it need not be copied.
+                if !matches!(data_type, DataType::Text | DataType::Bytes) {
+                    let value = conversion.value(entry).ok_or_else(|| {
+                        let what = format!("column {name} is {data_type}, not {}", quoted(entry.text));
+                        at(entry.line, what, remedy(*data_type, entry.text))
+                    })?;
+                    if matches!(value, Value::Null) {
+                        continue;
+                    }
+                }
+                first_null_row += usize::from(entry.row == first_null_row);
+                row_bytes[entry.row] += conversion.bytes(entry) - null_bytes;
             }
         }
         if !nullable && first_null_row < sheet.rows() {

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use super::with_either_width;
-use crate::saved_files_tests::{check_error, config, parse_with};
+use crate::saved_files_tests::{check_error, config, parse_with, shown};
 
 /// The titles and the rows, with ` ¦ ` between the cells.
 fn cells(text: &str) -> Option<String> {
@@ -32,8 +32,7 @@ fn output_of_real_commands_is_read_rightly_or_refused() {
         let [detected, chosen] = [&[][..], &["--format", "columns"]].map(|flags| parse_with("-", output, flags).ok());
         assert_eq!(chosen.is_none(), expected == "refused", "{name}");
         if let Some(detected) = detected {
-            // The first line names the format, which can be TSV.
-            assert_eq!(detected.preview(usize::MAX)[1..], chosen.expect(name).preview(usize::MAX)[1..], "{name}");
+            assert_eq!(shown(detected), shown(chosen.expect(name)), "{name}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::io::{IsTerminal, Read};
 
 use unum_agent::parsers::args::AppendArgs;
-use unum_agent::parsers::{Existing, Format, Options, ParseError, Parsed, Reading, unmatched};
+use unum_agent::parsers::{Existing, Format, LazyRows, Options, ParseError, Parsed, Reading, unmatched};
 use unum_host::{SharedFile, Stamp, TEXT_BYTES_MAX};
 use unum_proto::io_error;
 use unum_proto::model::StoredTable;
@@ -71,7 +71,7 @@ impl Input {
     pub(crate) async fn preview(&mut self, rows_max: usize) -> Result<Vec<String>, Error> {
         let bytes = self.read().await?.unwrap_or_default();
         match self.parse(&bytes, Existing::default()) {
-            Ok(parsed) => Ok(parsed.preview(rows_max)),
+            Ok((parsed, rows)) => Ok(parsed.preview(rows, rows_max)),
             Err(ParseError::EmptyList) => Ok(vec!["rows: 0".to_owned()]),
             Err(error) => Err(self.refused(&error, &bytes)),
         }
@@ -88,7 +88,7 @@ impl Input {
                 break parsed;
             }
         };
-        let Parsed { table, format, .. } = match parsed {
+        let (Parsed { table, format, .. }, rows) = match parsed {
             Ok(parsed) => parsed,
             Err(ParseError::EmptyList) => {
                 tracing::warn!(
@@ -99,7 +99,8 @@ impl Input {
             }
             Err(error) => return Err(self.refused(&error, bytes)),
         };
-        let (rows, has_header) = (table.snapshot(), matches!(format, Some(Format::Csv | Format::Tsv)));
+        let rows = TableSnapshot { rows: rows.collect(), ..table.snapshot() };
+        let has_header = matches!(format, Some(Format::Csv | Format::Tsv));
         if has_header && rows.rows.is_empty() && self.previous.is_empty() && self.reading.columns.is_none() {
             tracing::warn!("{}: the input has only a header; if that line is data, pass --no-header", self.name());
         }
@@ -125,7 +126,7 @@ impl Input {
     }
 
     /// Parses the input and logs the notes and warnings.
-    fn parse(&self, bytes: &[u8], existing: Existing) -> Result<Parsed, ParseError> {
+    fn parse(&self, bytes: &[u8], existing: Existing) -> Result<(Parsed, LazyRows), ParseError> {
         /// The worst-case ratio of parsed size to input size: a one-digit integer and its delimiter (2 bytes) become an
         /// 8-byte value.
         const VALUE_BYTES_PER_INPUT_BYTE: u64 = 4;
@@ -137,11 +138,11 @@ impl Input {
         let old_bytes = old_bytes * VALUE_BYTES_PER_INPUT_BYTE;
         options.max_bytes = Some(options.max_bytes.unwrap_or(self.limits.bytes).saturating_add(old_bytes));
         let path = self.file.as_ref().map(SharedFile::path);
-        let parsed = self.reading.parse(self.table.as_str(), path, bytes, &options)?;
+        let (parsed, rows) = self.reading.parse_lazily(self.table.as_str(), path, bytes, &options)?;
         let from = self.name();
         parsed.notes.iter().for_each(|note| tracing::info!(from, note));
         parsed.warnings.iter().for_each(|warning| tracing::warn!("{from}: {warning}"));
-        Ok(parsed)
+        Ok((parsed, rows))
     }
 
     /// Adopts the cluster's limits, and returns whether they are higher.
