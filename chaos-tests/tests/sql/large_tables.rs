@@ -2,6 +2,7 @@
 //!
 //! Each expected result is computed here from the same rows.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -140,6 +141,53 @@ async fn bounded_ranks_and_indexed_subqueries_omit_no_row() -> anyhow::Result<()
     let absent = "cluster_requests WHERE size NOT IN (SELECT route FROM cluster_requests)";
     let expected = all.iter().filter(|row| row.size.is_some_and(|size| !routes.contains_key(&size))).count();
     assert_count(&client, absent, expected).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn windows_number_the_rows_of_each_partition_in_order() -> anyhow::Result<()> {
+    let all = requests();
+    let (_cluster, client) = start(&all).await?;
+    let by_size = grouped(&all, |row| row.size);
+
+    // The rows of a partition come from many batches, and NULL is the last partition.
+    let share = "SELECT CONCAT(id, ' ', SUM(route) OVER (PARTITION BY size)) FROM cluster_requests LIMIT 20000";
+    let with_total = |rows: &Vec<&Request>| {
+        let total: i64 = rows.iter().map(|row| row.route).sum();
+        Vec::from_iter(rows.iter().map(|row| format!("{} {total}", row.id)))
+    };
+    let expected = by_size.values().skip(1).flat_map(with_total).take(20_000);
+    assert!(texts(&client, share).await? == Vec::from_iter(expected));
+
+    // Below another sort, the totals need no sort of their own. A UNION's branches belong to the same partitions.
+    let both = "(SELECT id, route, size FROM cluster_requests UNION ALL SELECT -1, 1000, NULL) t";
+    let totals = format!(
+        "SELECT CONCAT_WS(' ', id, SUM(route) OVER w, SUM(route * 1e0) OVER w, COUNT(size) OVER w) FROM {both}
+        WINDOW w AS (PARTITION BY size) ORDER BY id LIMIT 1, 500"
+    );
+    let with_totals = |row: &Request| {
+        let rows = &by_size[&row.size];
+        let total = rows.iter().map(|row| row.route).sum::<i64>() + if row.size.is_none() { 1000 } else { 0 };
+        format!("{} {total} {total} {}", row.id, sizes(rows).count())
+    };
+    assert_eq!(texts(&client, &totals).await?, Vec::from_iter(all[..500].iter().map(with_totals)));
+    let plan = client.query(&format!("EXPLAIN {totals}")).await?;
+    assert!(format!("{:?}", plan.batches()).contains("Hashed WindowAggExec"), "{:?}", plan.batches());
+
+    // The long keys differ only at their end. Equal ones keep the table's order.
+    let ranked = "SELECT CONCAT(id, ' ', n) FROM (SELECT id, ROW_NUMBER() OVER (PARTITION BY node_id, route
+        ORDER BY CONCAT('a long common prefix ', size % 10) DESC) AS n FROM cluster_requests) t WHERE";
+    let mut expected = Vec::new();
+    for mut rows in grouped(&all, |row| (row.node.clone(), row.route)).into_values() {
+        rows.sort_by_key(|row| Reverse(row.size.map(|size| size % 10)));
+        expected.extend(rows.iter().zip(1..=3).map(|(row, rank)| format!("{} {rank}", row.id)));
+    }
+    assert!(texts(&client, &format!("{ranked} n + 0 <= 3")).await? == expected);
+
+    // Only a bounded rank fits this limit, because it drops rows as it reads.
+    client.query("SET query_memory_bytes_max = 4000000").await?;
+    assert!(texts(&client, &format!("{ranked} n <= 3")).await? == expected);
+    assert_fails(client.query(&format!("{ranked} n + 0 <= 3")).await, "query_memory_bytes_max");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

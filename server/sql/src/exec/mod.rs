@@ -4,4 +4,5 @@ pub(crate) mod batches;
 pub(crate) mod execution;
 pub(crate) mod memory;
 pub(crate) mod parallel;
+pub(crate) mod partitions;
 pub(crate) mod shared_memory;

@@ -22,48 +22,45 @@ use super::omitted;
 use crate::tables::parameter::{Open, Parameter, is_open, values_of};
 use crate::tables::scan::TableScan;
 
-/// Replaces each literal that is compared with a column by a placeholder.
-pub(crate) fn open(statement: &mut Ast, fingerprint: &Fingerprint) {
-    if let Ast::Query(query) = statement {
-        open_in(&mut query.body, fingerprint);
+/// Replaces each literal that is compared with a column by a placeholder. Returns whether there was one.
+pub(crate) fn open(statement: &mut Ast, fingerprint: &Fingerprint) -> bool {
+    match statement {
+        Ast::Query(query) => open_in(&mut query.body, fingerprint),
+        _ => false,
     }
 }
 
-fn open_in(body: &mut SetExpr, fingerprint: &Fingerprint) {
+fn open_in(body: &mut SetExpr, fingerprint: &Fingerprint) -> bool {
     match body {
         SetExpr::Select(select) => {
-            if let Some(condition) = &mut select.selection {
-                open_condition(condition, fingerprint);
-            }
+            select.selection.as_mut().is_some_and(|condition| open_condition(condition, fingerprint))
         }
         SetExpr::Query(query) => open_in(&mut query.body, fingerprint),
-        SetExpr::SetOperation { left, right, .. } => {
-            open_in(left, fingerprint);
-            open_in(right, fingerprint);
-        }
-        _ => {}
+        SetExpr::SetOperation { left, right, .. } => open_in(left, fingerprint) | open_in(right, fingerprint),
+        _ => false,
     }
 }
 
-fn open_condition(condition: &mut AstExpr, fingerprint: &Fingerprint) {
+fn open_condition(condition: &mut AstExpr, fingerprint: &Fingerprint) -> bool {
+    let mut has_opened = false;
     for part in rewrite::conjuncts(condition) {
         if let Some(mut sides) = expr::operands(part, Operator::Chain)
             && let [op, left, right] = sides.as_mut_slice()
             && is_comparison(op)
         {
-            match (is_column(left), is_column(right)) {
+            has_opened |= match (is_column(left), is_column(right)) {
                 (true, _) => open_literal(right, fingerprint),
                 (_, true) => open_literal(left, fingerprint),
-                _ => {}
-            }
+                _ => false,
+            };
         } else if let Some(mut sides) = expr::operands(part, Operator::Between)
             && let [value, low, high] = sides.as_mut_slice()
             && is_column(value)
         {
-            open_literal(low, fingerprint);
-            open_literal(high, fingerprint);
+            has_opened |= open_literal(low, fingerprint) | open_literal(high, fingerprint);
         }
     }
+    has_opened
 }
 
 /// Whether an operator chain consists of a single comparison.
@@ -80,14 +77,15 @@ fn is_column(expr: &AstExpr) -> bool {
     matches!(expr, AstExpr::Identifier(_) | AstExpr::CompoundIdentifier(_))
 }
 
-fn open_literal(expr: &mut AstExpr, fingerprint: &Fingerprint) {
-    let AstExpr::Value(ValueWithSpan { value, span }) = expr else { return };
+fn open_literal(expr: &mut AstExpr, fingerprint: &Fingerprint) -> bool {
+    let AstExpr::Value(ValueWithSpan { value, span }) = expr else { return false };
     let literal = fingerprint.literals.iter().position(|literal| literal.at == span.start);
     // Keep literals that cannot be bound as scalar values later.
     let literal = literal.filter(|literal| fingerprint.literals[*literal].scalar().is_some());
     if let Some(literal) = literal {
         *value = Value::Placeholder(format!("${}", literal + 1));
     }
+    literal.is_some()
 }
 
 /// The values of all parameterizable literals, keyed by placeholder ID.

@@ -35,6 +35,8 @@ use crate::optimizer::cooperative_joins;
 use crate::optimizer::cooperative_joins::CooperativeJoins;
 use crate::optimizer::guards::{KeepProjectionsAboveFilters, PushDownSafeFilters};
 use crate::optimizer::rank_bounds::BoundRanks;
+use crate::optimizer::window_sorts::HashPartitions;
+use crate::optimizer::window_totals::HashTotals;
 use crate::optimizer::workarounds::aggregate_constraints::MaskAggregateConstraints;
 use crate::optimizer::workarounds::filter_projection::SplitFilterProjection;
 use crate::optimizer::workarounds::missing_sort::AddMissingSort;
@@ -76,6 +78,8 @@ impl Planner {
         // This optimization allocates its table for the whole LIMIT in advance, outside the query's memory.
         optimizer.enable_topk_aggregation = false;
         optimizer.enable_window_topn = true;
+        // No table has nested columns.
+        optimizer.enable_leaf_expression_pushdown = false;
         // A part of a split aggregate passes its rows on if so many of them have mostly distinct keys.
         config.options_mut().execution.skip_partial_aggregation_probe_rows_threshold = BATCH_ROWS;
         // This check fails when DataFusion's own logical and physical plans disagree on nullability.
@@ -259,6 +263,7 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     let mut rules = Vec::new();
     rules.extend(workaround("aggregate_constraints", Arc::new(MaskAggregateConstraints)));
     rules.push(Arc::new(KeepProjectionsAboveFilters));
+    rules.push(Arc::new(HashTotals));
     for rule in PhysicalOptimizer::new().rules {
         // The logical optimizer has placed each filter. This rule would merge those that must run in order.
         if rule.name().starts_with("FilterPushdown") {
@@ -271,6 +276,7 @@ fn physical_rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
     }
     let check = rules.pop();
     rules.extend(workaround("missing_sort", Arc::new(AddMissingSort)));
+    rules.push(Arc::new(HashPartitions));
     rules.push(Arc::new(CooperativeJoins));
     rules.extend(check);
     rules
@@ -304,7 +310,9 @@ async fn open_plan(
     fingerprint: &Fingerprint,
 ) -> Result<Option<((Arc<dyn ExecutionPlan>, usize), Vec<Parameter>)>, Error> {
     let mut opened = statement.clone();
-    parameterize::open(&mut opened, fingerprint);
+    if !parameterize::open(&mut opened, fingerprint) {
+        return Ok(None);
+    }
     // Errors are ignored here: the caller then plans the statement with its literals, and reports any error.
     let planned = session.statement_to_plan(DfStatement::Statement(Box::new(opened))).await;
     let Ok(logical) = planned.and_then(|logical| {
