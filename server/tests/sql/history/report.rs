@@ -85,6 +85,32 @@ fn push_minute(replica: &mut Replica, minute: u64) {
     replica.push("mysql/a", "config(key text, value text)", &format!("level,{}", minute / 10));
 }
 
+#[tokio::test]
+async fn incident_continues_until_a_reading_shows_its_end() {
+    for is_read in [false, true] {
+        let mut replica = Replica::new();
+        for minute in 0..12_u64 {
+            let waited_s = 200 * minute.saturating_sub(8);
+            replica.push(
+                "mysql/a",
+                SESSIONS,
+                &format!("steady,lock,row,{waited_s},{waited_s}; steady,cpu,,{minute},{minute}"),
+            );
+            replica.sample();
+        }
+        // A sample that someone asks for can precede the node's next push.
+        if is_read {
+            replica.push("mysql/a", SESSIONS, "steady,lock,row,600,600; steady,cpu,,12,12");
+        }
+        replica.sample();
+
+        let request = Request { from: at(7), to: at(13), nodes: Nodes::default(), reference: Reference::Preceding };
+        let report = json!(unum_report::collect(&Server::new(&mut replica), &request, &mut |_| {}).await.unwrap());
+        let finding = &report["findings"][0];
+        assert_eq!((&finding["kind"], &finding["is_ongoing"]), (&json!("lock_waits"), &json!(!is_read)), "{finding}");
+    }
+}
+
 /// Reports on an old agent's prose, and a current agent's prose and rows of problems.
 async fn report_of_problems(columns: &str, problems: &str) -> Json {
     let mut replica = Replica::new();

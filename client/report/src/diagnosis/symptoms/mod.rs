@@ -24,6 +24,9 @@ use crate::model::{Link, Range};
 /// The maximum number of symptoms of one suspect.
 const SYMPTOMS_MAX: usize = 12;
 
+/// The most intervals without a reading through which a symptom is taken to continue.
+const UNREAD_INTERVALS_MAX: u64 = 3;
+
 /// The kinds of symptom. An incident is named after its first symptom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Class {
@@ -175,6 +178,24 @@ fn add_distinct(symptoms: &mut Vec<Symptom>, more: Vec<Symptom>) {
     }
 }
 
+/// Extends a symptom to the end of the analyzed range if the node's last reading still showed it. The last sample may
+/// have been taken before the next push was due.
+fn continue_while_unread(case: Case<'_>, symptom: &mut Symptom) -> Outcome<()> {
+    let rest = case.between(symptom.range.last_sample, case.history.range.last_sample).range;
+    if !(1..=UNREAD_INTERVALS_MAX).contains(&rest.intervals()) || symptom.class.tier() == Class::Down.tier() {
+        return Ok(());
+    }
+    let feed = match symptom.class {
+        Class::Locks | Class::Waits => Feed::Sessions,
+        class if class.is_about_statement() => Feed::Statements,
+        _ => Feed::Status,
+    };
+    if !feed.was_read(case.during(rest))? && feed.was_read(case.during(symptom.range))? {
+        symptom.range = symptom.range.union(&rest);
+    }
+    Ok(())
+}
+
 /// The symptoms of a suspect, the most serious first.
 pub(super) fn detect(case: Case<'_>, suspect: &Suspect) -> Outcome<Vec<Symptom>> {
     type Detector = fn(Case<'_>) -> Outcome<Vec<Symptom>>;
@@ -196,6 +217,10 @@ pub(super) fn detect(case: Case<'_>, suspect: &Suspect) -> Outcome<Vec<Symptom>>
         if classes.iter().any(|class| suspect.classes.contains(class)) {
             symptoms.extend(detector(case)?);
         }
+    }
+    // During an outage, the lack of readings has another reason.
+    if !symptoms.iter().any(|one| one.class.tier() == Class::Down.tier() && one.range.to >= case.history.range.to) {
+        symptoms.iter_mut().try_for_each(|symptom| continue_while_unread(case, symptom))?;
     }
     symptoms.sort_by(|a, b| a.class.cmp(&b.class).then(b.cost_s.unwrap_or(0.0).total_cmp(&a.cost_s.unwrap_or(0.0))));
     // Drop only symptoms that have ended and are not the first of their class, so that many slow statements do not
