@@ -1,15 +1,15 @@
 """A dashboard's queries while a swarm pushes, on the same catalog at rest, and on a copy of its rows in DuckDB."""
 
 import http.client
-import importlib
 import json
 import math
 import sys
-import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from statistics import median
 from typing import Any
+
+from timing import median_ms
 
 TABLES = ("cluster_bench_queues", "cluster_node_infos", "nodes", "cluster_config")
 QUERIES = {
@@ -36,18 +36,12 @@ Rows = list[dict[str, Any]]
 Times = dict[str, float]
 
 
-def median_ms(run: Callable[[str], object], sql: str, pause_s: float) -> float:
-    times = []
-    for _ in range(RUNS):
-        time.sleep(pause_s)
-        started = time.perf_counter()
-        run(sql)
-        times.append(1000 * (time.perf_counter() - started))
-    return median(times)
+def measure_one(run: Callable[[str], object], sql: str, pause_s: float) -> float:
+    return median_ms(partial(run, sql), RUNS, pause_s)
 
 
 def measure(run: Callable[[str], object], pause_s: float) -> Times:
-    return {name: median_ms(run, sql, pause_s) for name, sql in QUERIES.items()}
+    return {name: measure_one(run, sql, pause_s) for name, sql in QUERIES.items()}
 
 
 class Dashboard:
@@ -60,13 +54,6 @@ class Dashboard:
         self.connection.request("POST", "/v1/query", json.dumps({"sql": sql}), {"Content-Type": "application/json"})
         result = json.load(self.connection.getresponse())
         return list(result.get("rows") or sys.exit(f"{sql}: {result}"))
-
-
-def open_duckdb() -> Any:
-    try:
-        return importlib.import_module("duckdb").connect(config={"threads": 1})
-    except ImportError:
-        sys.exit("DuckDB is not installed; run `pip install duckdb`, or pass `--systems unum`")
 
 
 def measure_copy(duckdb: Any, dashboard: Dashboard, directory: Path) -> Times:

@@ -219,7 +219,7 @@ class Swarm:
             lines += [json.loads(line) for line in new]
         return lines
 
-    def phase(self, name: str, seconds: int, action: Callable[[], None] = lambda: None) -> Phase:
+    def phase(self, name: str, seconds: int, action: Callable[[], object] = lambda: None) -> Phase:
         """Runs the action, and then counts the nodes that are up once a second, until `seconds` after the start."""
         started, before = time.monotonic(), {pid: cpu_seconds(pid) for pid in self.pids()}
         action()

@@ -1,11 +1,14 @@
 """The phases that a swarm goes through: those of the benchmark, and a short series of faults for CI."""
 
+import itertools
 import json
 import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
+import wide
 from swarm import (
     NODES_UP,
     QUERY_SECONDS_MAX,
@@ -37,11 +40,34 @@ CONNECTIONS_PER_CLIENT_MAX = 1.2
 
 def steady(swarm: Swarm, seconds: int) -> Phase:
     swarm.phase("start", swarm.shape.ramp_s + SETTLE_SECONDS + swarm.shape.age_max_s)
-    phase = swarm.phase("steady", seconds)
-    swarm.check(phase.pace_max <= 1 or swarm.shape.age_max_s > 0, f"the pace rose to {phase.pace_max}")
+    return undisturbed(swarm, "steady", seconds)
+
+
+def undisturbed(swarm: Swarm, name: str, seconds: int) -> Phase:
+    phase = swarm.phase(name, seconds)
+    swarm.check(phase.pace_max <= 1 or swarm.shape.age_max_s > 0, f"{name}: the pace rose to {phase.pace_max}")
     swarm.check_healthy(phase)
     swarm.check_no_election(phase)
     return phase
+
+
+def large_queries(swarm: Swarm, seconds: int, nodes: int) -> None:
+    """Each replica runs one large query after the other."""
+    swarm.phase("loading", 0, lambda: list(wide.publish(swarm.cluster, nodes, wide.ROWS_PER_NODE)))
+    end = time.monotonic() + seconds
+
+    def ask(replica: int) -> int:
+        count = 0
+        for query in itertools.takewhile(lambda _: time.monotonic() < end, itertools.cycle(wide.queries())):
+            request = {"sql": query.sql, "timeout_ms": 1000 * wide.SECONDS_MAX}
+            swarm.cluster.post(replica, "/v1/query", request, wide.SECONDS_MAX + 1)
+            count += 1
+        return count
+
+    with ThreadPoolExecutor(len(swarm.running)) as threads:
+        counts = threads.map(ask, swarm.running)
+        undisturbed(swarm, "large queries", seconds)
+    print(f"The replicas answered {sum(counts)} large queries")
 
 
 def change_config(swarm: Swarm) -> None:

@@ -7,19 +7,17 @@ import itertools
 import random
 import subprocess
 import sys
-import time
 import tomllib
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from statistics import geometric_mean, median
-from types import ModuleType
+from statistics import geometric_mean
 from typing import Any, NamedTuple
 
-from read_queries import open_duckdb
 from systems import System, Unum, output
+from timing import median_ms, open_duckdb, package
 
 COLUMNS = "route VARCHAR(20), path VARCHAR(60), client VARCHAR(20), code BIGINT, size BIGINT, seconds DOUBLE, seen DATETIME, tags VARCHAR(80)"
 NAMES = ",".join(column.split()[0] for column in COLUMNS.split(", "))
@@ -28,6 +26,7 @@ PARTS = ("small", "large", "output", "load")
 RATIO_MAX, MEAN_RATIO_MAX = 3, 1
 NODES, ROWS_PER_NODE = 200, 5000
 OUTPUT_ROWS, LOADED_ROWS = 200_000, 300_000
+SECONDS_MAX = 60
 
 
 class Query(NamedTuple):
@@ -44,20 +43,37 @@ def queries() -> Iterator[Query]:
             yield Query(section, name, query["sql"], query.get("duckdb", query["sql"]), query.get("limit", RATIO_MAX))
 
 
-def package(module: str, name: str) -> ModuleType:
-    try:
-        return importlib.import_module(module)
-    except ImportError:
-        sys.exit(f"{name} is not installed; run `pip install {name}`")
+def write_requests(path: Path, count: int, source: random.Random) -> str:
+    pick = source.randrange
+    with open(path, "w") as file:
+        print(NAMES, file=file)
+        for _ in range(count):
+            route = f"r{pick(40)}"
+            seen = datetime.datetime.fromisoformat("2026-03-01") + datetime.timedelta(seconds=pick(259_200))
+            tags = f'"{{""tenant"": ""t{pick(50)}"", ""retries"": {pick(4)}}}"'
+            code, seconds = source.choice([200] * 20 + [404, 500, 503]), round(source.expovariate(9), 6)
+            client = f"10.{pick(8)}.{pick(256)}.{pick(256)}"
+            print(route, f"/API/{route}/{pick(10**7)}", client, code, pick(10**6), seconds, seen, tags, sep=",", file=file)
+    return str(path)
 
 
-def median_ms(work: Callable[[], object], runs: int) -> float:
-    times = []
-    for _ in range(runs):
-        started = time.perf_counter()
-        work()
-        times.append(1000 * (time.perf_counter() - started))
-    return median(times)
+def command(cluster: Unum, name: str, *args: str) -> None:
+    run_quietly(f"{cluster.binaries}/unum", name, "--endpoints", cluster.addresses(0)[0], *args)
+
+
+def push(cluster: Unum, node: str, table: str, path: str) -> None:
+    command(cluster, "push", "--node-type", "web", "--id", node, "--table", table, "--file", path)
+
+
+def publish(cluster: Unum, nodes: int, rows: int) -> Iterator[tuple[str, str, str]]:
+    """Pushes `rows` requests as each of `nodes` nodes. Yields each node's name, zone and file of requests."""
+    source = random.Random(7)
+    for number in range(nodes):
+        node, zone = f"web_{number}", f"z{number % 5}"
+        path = write_requests(cluster.directory / "rows.csv", rows, source)
+        push(cluster, node, "requests", path)
+        cluster.post(1, f"/v1/push?node_type=web&id={node}&table=hosts", [{"zone": zone}], SECONDS_MAX)
+        yield node, zone, path
 
 
 def fetch(connection: Any, sql: str) -> Any:
@@ -92,15 +108,15 @@ class Wide:
     def __init__(self, cluster: Unum, mariadb: MariaDb, failures: list[str]) -> None:
         self.cluster, self.mariadb, self.failures = cluster, mariadb, failures
         self.ratios: dict[str, list[float]] = defaultdict(list)
-        self.random, self.numbers = random.Random(7), itertools.count()
+        self.numbers = itertools.count()
         self.driver = package("MySQLdb", "mysqlclient")
         sys.path.insert(0, str(Path(__file__).parents[2] / "client/python/src"))
-        self.client = importlib.import_module("unum_client").Client(cluster.addresses(1)[0], timeout=60)
+        self.client = importlib.import_module("unum_client").Client(cluster.addresses(1)[0], timeout=SECONDS_MAX)
         self.unum = self.driver.connect(host="127.0.0.1", port=cluster.port + 6, user="bench")
         self.maria = self.driver.connect(host="127.0.0.1", port=mariadb.port, database="test", autocommit=True)
         self.duck = open_duckdb()
         cluster.sql("ALTER HISTORY OFF")
-        fetch(self.unum, "SET max_execution_time = 60000")
+        fetch(self.unum, f"SET max_execution_time = {1000 * SECONDS_MAX}")
         for table, columns in TABLES.items():
             self.on_peers(f"CREATE TABLE {table} (node_id VARCHAR(20), {columns})")
         print("| Section | Work | Unum, ms | Peer | Peer, ms | Ratio |\n|---|---|--:|---|--:|--:|")
@@ -112,30 +128,11 @@ class Wide:
     def on_duckdb(self, sql: str) -> Any:
         return self.duck.execute(sql).fetchall()
 
-    def command(self, name: str, *args: str) -> None:
-        run_quietly(f"{self.cluster.binaries}/unum", name, "--endpoints", self.cluster.addresses(0)[0], *args)
-
     def compare(self, section: str, name: str, ours: float, peer: str, theirs: float, limit: float = RATIO_MAX) -> None:
         self.ratios[section].append(ours / theirs)
         print(f"| {section} | {name} | {ours:.2f} | {peer} | {theirs:.2f} | {ours / theirs:.2f} |", flush=True)
         if ours / theirs > limit:
             self.failures.append(f"{section}, {name}: {ours / theirs:.1f} times {peer}'s time")
-
-    def write_requests(self, name: str, count: int) -> str:
-        pick, path = self.random.randrange, self.cluster.directory / name
-        with open(path, "w") as file:
-            print(NAMES, file=file)
-            for _ in range(count):
-                route = f"r{pick(40)}"
-                seen = datetime.datetime.fromisoformat("2026-03-01") + datetime.timedelta(seconds=pick(259_200))
-                tags = f'"{{""tenant"": ""t{pick(50)}"", ""retries"": {pick(4)}}}"'
-                code, seconds = self.random.choice([200] * 20 + [404, 500, 503]), round(self.random.expovariate(9), 6)
-                client = f"10.{pick(8)}.{pick(256)}.{pick(256)}"
-                print(route, f"/API/{route}/{pick(10**7)}", client, code, pick(10**6), seconds, seen, tags, sep=",", file=file)
-        return str(path)
-
-    def push(self, node: str, table: str, path: str) -> None:
-        self.command("push", "--node-type", "web", "--id", node, "--table", table, "--file", path)
 
     def load_mariadb(self, node: str, table: str, path: str) -> None:
         fields = f"""FIELDS TERMINATED BY ',' OPTIONALLY ENCLOSED BY '"' IGNORE 1 LINES ({NAMES})"""
@@ -145,12 +142,9 @@ class Wide:
         """Gives all three systems `rows` requests on each of `nodes` nodes."""
         self.on_peers("TRUNCATE cluster_requests")
         self.on_peers("TRUNCATE cluster_hosts")
-        for number in range(nodes):
-            node, zone, path = f"web_{number}", f"z{number % 5}", self.write_requests("rows.csv", rows)
-            self.push(node, "requests", path)
+        for node, zone, path in publish(self.cluster, nodes, rows):
             self.load_mariadb(node, "cluster_requests", path)
             self.duck.execute(f"INSERT INTO cluster_requests SELECT '{node}', * FROM read_csv('{path}')")
-            self.client.push(f"web/{node}", "hosts", [{"zone": zone}])
             self.on_peers(f"INSERT INTO cluster_hosts VALUES ('{node}', '{zone}')")
 
     def as_new(self, run: Callable[[str], object], sql: str) -> object:
@@ -169,7 +163,7 @@ class Wide:
             ours = median_ms(partial(self.as_new, unum, query.sql), 11)
             theirs = median_ms(partial(self.as_new, self.on_duckdb, query.duckdb), 11)
             self.compare("200 rows, new", query.name, ours, "DuckDB", floor + theirs, query.limit)
-        ours = median_ms(partial(self.command, "sql", "-e", "SELECT 1"), 11)
+        ours = median_ms(partial(command, self.cluster, "sql", "-e", "SELECT 1"), 11)
         self.compare("Command", "SELECT 1", ours, "MariaDB", median_ms(partial(run_quietly, *self.mariadb.client("SELECT 1")), 11))
 
     def large(self) -> None:
@@ -186,7 +180,7 @@ class Wide:
     def output(self) -> None:
         sql = f"SELECT node_id, {NAMES} FROM cluster_requests LIMIT {OUTPUT_ROWS}"
         driver = median_ms(partial(fetch, self.maria, sql), 3)
-        command = median_ms(partial(run_quietly, *self.mariadb.client(sql)), 3)
+        shell = median_ms(partial(run_quietly, *self.mariadb.client(sql)), 3)
 
         def compare(name: str, work: Callable[[], object], theirs: float) -> None:
             self.compare("Rows out", name, median_ms(work, 3), "MariaDB", theirs)
@@ -195,14 +189,14 @@ class Wide:
         compare("Python package", lambda: list(self.client.query(sql)), driver)
         flight = package("adbc_driver_flightsql.dbapi", "adbc-driver-flightsql")
         with flight.connect(f"grpc://{self.cluster.addresses(0)[0]}", autocommit=True) as connection, connection.cursor() as cursor:
-            compare("Flight SQL", lambda: (cursor.execute(sql), cursor.fetch_arrow_table()), command)
+            compare("Flight SQL", lambda: (cursor.execute(sql), cursor.fetch_arrow_table()), shell)
         for form in ("csv", "json"):
-            compare(f"unum sql, {form}", partial(self.command, "sql", "--format", form, "-e", sql), command)
+            compare(f"unum sql, {form}", partial(command, self.cluster, "sql", "--format", form, "-e", sql), shell)
             url = f"{self.cluster.addresses(1)[0]}/v1/query?format={form}"
-            compare(f"HTTP, {form}", partial(run_quietly, "curl", "--noproxy", "*", "-f", url, "-d", sql), command)
+            compare(f"HTTP, {form}", partial(run_quietly, "curl", "--noproxy", "*", "-f", url, "-d", sql), shell)
 
     def load(self) -> None:
-        csv = self.write_requests("large.csv", LOADED_ROWS)
+        csv = write_requests(self.cluster.directory / "large.csv", LOADED_ROWS, random.Random(7))
         files = {"csv": csv, "ndjson": csv.replace(".csv", ".ndjson")}
         self.duck.execute(f"COPY (FROM read_csv('{csv}')) TO '{files['ndjson']}' (FORMAT json)")
 
@@ -210,13 +204,13 @@ class Wide:
             fetch(self.maria, "TRUNCATE loaded")
             self.load_mariadb("bulk", "loaded", csv)
 
-        def push(file: str) -> None:
-            self.push(f"bulk_{next(self.numbers)}", "loaded", file)
+        def load_unum(file: str) -> None:
+            push(self.cluster, f"bulk_{next(self.numbers)}", "loaded", file)
 
         loaded = median_ms(load_mariadb, 3)
         for form, file in files.items():
-            self.compare("Rows in", f"unum push, {form}", median_ms(partial(push, file), 3), "MariaDB", loaded)
-            ours = median_ms(partial(self.command, "push", "--dry-run", "--file", file), 3)
+            self.compare("Rows in", f"unum push, {form}", median_ms(partial(load_unum, file), 3), "MariaDB", loaded)
+            ours = median_ms(partial(command, self.cluster, "push", "--dry-run", "--file", file), 3)
             theirs = median_ms(partial(self.duck.execute, f"CREATE OR REPLACE TABLE loaded AS FROM '{file}'"), 3)
             self.compare("Rows in", f"parse only, {form}", ours, "DuckDB", theirs)
 
