@@ -173,6 +173,18 @@ async fn windows_number_the_rows_of_each_partition_in_order() -> anyhow::Result<
     let plan = client.query(&format!("EXPLAIN {totals}")).await?;
     assert!(format!("{:?}", plan.batches()).contains("Hashed WindowAggExec"), "{:?}", plan.batches());
 
+    // These depend on the order of the window's rows, which MySQL returns by partition.
+    let windowed = "SELECT id, SUM(route) OVER (PARTITION BY route) AS total FROM cluster_requests WHERE id % 1000 = 7";
+    let by_route = grouped(&all, |row| row.route);
+    let ids = Vec::from_iter(by_route.values().flatten().map(|row| row.id).filter(|id| id % 1000 == 7));
+    let id_texts = Vec::from_iter(ids.iter().map(i64::to_string));
+    let listed = format!("SELECT GROUP_CONCAT(id + 0 * total) FROM ({windowed}) t");
+    assert_eq!(texts(&client, &listed).await?, [id_texts.join(",")]);
+    let groups = format!("SELECT CONCAT(id + 0 * MAX(total)) FROM ({windowed}) t GROUP BY id");
+    assert_eq!(texts(&client, &groups).await?, id_texts);
+    let limited = format!("SELECT CONCAT(SUM(id + 0 * total)) FROM ({windowed} LIMIT 50) t");
+    assert_eq!(texts(&client, &limited).await?, [ids[..50].iter().sum::<i64>().to_string()]);
+
     // The long keys differ only at their end. Equal ones keep the table's order.
     let ranked = "SELECT CONCAT(id, ' ', n) FROM (SELECT id, ROW_NUMBER() OVER (PARTITION BY node_id, route
         ORDER BY CONCAT('a long common prefix ', size % 10) DESC) AS n FROM cluster_requests) t WHERE";

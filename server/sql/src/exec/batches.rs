@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take_arrays;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, SchemaRef};
+use arrow::error::ArrowError;
 use datafusion::error::Result;
 
 use crate::Error;
@@ -30,8 +31,13 @@ pub(crate) fn rows_per_batch(bytes: usize, rows: usize) -> usize {
 /// Copies a slice of a larger batch. Sorts and joins would charge the query for the whole batch once per slice.
 pub(crate) fn compact(slice: &RecordBatch) -> Result<RecordBatch> {
     let columns = take_arrays(slice.columns(), &UInt32Array::from_iter_values(0..slice.num_rows() as u32), None)?;
-    let options = RecordBatchOptions::new().with_row_count(Some(slice.num_rows()));
-    Ok(RecordBatch::try_new_with_options(Arc::clone(slice.schema_ref()), columns, &options)?)
+    Ok(batch_of(slice.schema_ref(), columns, slice.num_rows())?)
+}
+
+/// A batch that has its number of rows even without columns.
+pub(crate) fn batch_of(schema: &SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch, ArrowError> {
+    let options = RecordBatchOptions::new().with_row_count(Some(rows));
+    RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)
 }
 
 /// Counts only the bytes that these rows use. Join batches share buffers, so summing buffer sizes would overcount.

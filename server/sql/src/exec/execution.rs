@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
+use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
 use datafusion::execution::SendableRecordBatchStream;
 use futures::StreamExt;
 
-use super::batches::result_bytes;
+use super::batches::{batch_of, result_bytes};
 use crate::plan::Plan;
 use crate::plan::origins::Origins;
 use crate::tables::lookup::Columns;
@@ -132,9 +132,7 @@ impl Tally {
                 self.limits.bytes,
             )));
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let named = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options);
-        named.map_err(|e| Error::Internal(e.to_string()))
+        batch_of(&self.schema, columns, rows).map_err(|e| Error::Internal(e.to_string()))
     }
 }
 

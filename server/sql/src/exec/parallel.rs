@@ -34,11 +34,11 @@ use crate::plan::plan::{is_reusable, is_volatile};
 use crate::tables::scan::TableScan;
 
 /// Aggregates whose state is small, and whose result does not depend on the order of rows.
-const MERGEABLE: [&str; 11] =
+pub(crate) const MERGEABLE: [&str; 11] =
     ["count", "sum", "min", "max", "var", "var_pop", "stddev", "stddev_pop", "bit_and", "bit_or", "bit_xor"];
 
 /// Operators that treat each row on its own.
-const ROW_WISE: [&str; 4] = ["CooperativeExec", "FilterExec", "ProjectionExec", "SilentExec"];
+pub(crate) const ROW_WISE: [&str; 4] = ["CooperativeExec", "FilterExec", "ProjectionExec", "SilentExec"];
 
 /// The most cores that one aggregate uses. Merging the parts limits the gain from more.
 const CORES_MAX: usize = 8;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::array::{ArrayRef, AsArray, new_null_array};
 use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{PhysicalExpr, conjunction_opt, split_conjunction};
@@ -19,6 +19,7 @@ use super::origin::Origin;
 use super::samples::{self, Gap};
 use super::timeline::{Timeline, arrow_failed};
 use crate::Error;
+use crate::exec::batches::batch_of;
 
 type Condition = Option<Arc<dyn PhysicalExpr>>;
 
@@ -61,9 +62,7 @@ impl Pruning {
             column(*origin).unwrap_or_else(|| new_null_array(field.data_type(), rows))
         };
         let columns = self.origins.iter().zip(self.schema.fields()).map(column).collect();
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let batch =
-            RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options).map_err(arrow_failed)?;
+        let batch = batch_of(&self.schema, columns, rows).map_err(arrow_failed)?;
         let matches = condition.evaluate(&batch)?.into_array(rows)?;
         Ok(matches.as_boolean().iter().map(|matches| matches == Some(true)).collect())
     }

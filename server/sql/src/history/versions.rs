@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch};
 use unum_catalog::history::Sample;
 use unum_history::{NodeFilter, NodeHistory, Reservation, SampleRef, Scan, ScanRequest, Store};
 use unum_proto::model::{NodeKey, Row, ValueRef};
@@ -22,7 +22,7 @@ use super::table::{Function, HistoryTable};
 use super::timeline::{Carry, ROW_OVERHEAD_BYTES, RowId, Timeline, arrow_failed};
 use super::{changes, column, ended, files};
 use crate::Error;
-use crate::exec::batches::{BATCHES_IN_FLIGHT, rows_per_batch};
+use crate::exec::batches::{BATCHES_IN_FLIGHT, batch_of, rows_per_batch};
 use crate::history::history_error;
 use crate::tables::unum::nodes;
 
@@ -224,8 +224,7 @@ impl Scanner {
             cursor.events.column(range.clone(), &cursor.timeline, origin, column_type)
         };
         let columns = columns.iter().map(column).collect::<Result<_, _>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(range.len()));
-        let batch = RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options).map_err(arrow_failed)?;
+        let batch = batch_of(schema, columns, range.len()).map_err(arrow_failed)?;
         self.current = Some(cursor);
         Ok(Some(batch))
     }

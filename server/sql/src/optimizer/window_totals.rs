@@ -1,29 +1,23 @@
 //! Computes windows such as `SUM(x) OVER (PARTITION BY k)` without a sort.
 //!
-//! MySQL returns the rows of such a window by partition. So this applies only below a sort or an aggregate.
+//! MySQL returns the rows of such a window by partition. So this applies only where their order does not matter.
 
-use std::fmt;
 use std::sync::Arc;
 
 use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::physical_expr::window::{AggregateWindowExpr, PlainAggregateWindowExpr, WindowExpr};
-use datafusion::physical_expr::{Distribution, EquivalenceProperties, PhysicalExpr};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::sorts::sort::SortExec;
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::windows::WindowAggExec;
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, PlanProperties,
-};
-use futures::{TryStreamExt, stream};
 
+use crate::exec::parallel::{MERGEABLE, ROW_WISE};
 use crate::exec::partitions::are_hashable;
-use crate::exec::partitions::totals::{self, Totals};
+use crate::exec::partitions::operator::{HashedPartitions, Work};
+use crate::exec::partitions::totals::Totals;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -37,22 +31,30 @@ impl PhysicalOptimizerRule for HashTotals {
     }
 
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
-        let replace = |plan: Plan| match totals_of(&plan)? {
-            Some(totals) => Ok(Transformed::yes(PartitionTotals::plan(plan, totals))),
-            None => Ok(Transformed::no(plan)),
-        };
-        let hashed = plan.transform_down(|plan| {
-            if !plan.is::<SortExec>() && !plan.is::<AggregateExec>() {
-                return Ok(Transformed::no(plan));
-            }
-            Ok(Transformed { tnr: TreeNodeRecursion::Jump, ..plan.transform_up(replace)? })
-        });
-        Ok(hashed?.data)
+        Ok(hash_totals(plan, true)?.data)
     }
 
     fn schema_check(&self) -> bool {
         true
     }
+}
+
+/// `needs_order` is whether the order of the plan's rows can affect the query's result.
+fn hash_totals(plan: Plan, needs_order: bool) -> Result<Transformed<Plan>> {
+    if !needs_order && let Some(totals) = totals_of(&plan)? {
+        let plan = plan.map_children(|input| hash_totals(input, false))?.data;
+        return Ok(Transformed::yes(HashedPartitions::plan(plan, Work::Totals(totals))));
+    }
+    let input_needs_order = if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
+        let ignores_order = aggregate.aggr_expr().iter().all(|call| MERGEABLE.contains(&call.fun().name()));
+        // Groups come in the order of their first rows.
+        !ignores_order || (needs_order && !aggregate.group_expr().is_empty())
+    } else if ROW_WISE.contains(&plan.name()) && plan.fetch().is_none() {
+        needs_order
+    } else {
+        !plan.is::<SortExec>()
+    };
+    plan.map_children(|input| hash_totals(input, input_needs_order))
 }
 
 /// The aggregates of a window operator, if each has one value of a fixed size for each partition.
@@ -73,66 +75,4 @@ fn totals_of(plan: &Plan) -> Result<Option<Totals>> {
         aggregates.push(call.get_aggregate_expr().clone());
     }
     Ok(Some(Totals { partition_by, aggregates }))
-}
-
-#[derive(Debug)]
-struct PartitionTotals {
-    /// The operator whose input and rows this one has.
-    like: Plan,
-    totals: Totals,
-    properties: Arc<PlanProperties>,
-}
-
-impl PartitionTotals {
-    fn plan(like: Plan, totals: Totals) -> Plan {
-        let unordered = EquivalenceProperties::new(like.schema());
-        let properties = Arc::new(PlanProperties::clone(like.properties()).with_eq_properties(unordered));
-        Arc::new(Self { like, totals, properties })
-    }
-}
-
-impl DisplayAs for PartitionTotals {
-    fn fmt_as(&self, format: DisplayFormatType, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Hashed ")?;
-        self.like.fmt_as(format, out)
-    }
-}
-
-impl ExecutionPlan for PartitionTotals {
-    fn name(&self) -> &str {
-        "PartitionTotals"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Plan> {
-        self.like.children()
-    }
-
-    fn input_distribution_requirements(&self) -> InputDistributionRequirements {
-        InputDistributionRequirements::new(vec![Distribution::SinglePartition])
-    }
-
-    fn apply_expressions(
-        &self,
-        visit: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        self.like.apply_expressions(visit)
-    }
-
-    fn replace_children(self: Arc<Self>, children: Vec<Plan>, options: ReplaceChildrenOptions) -> Result<Plan> {
-        Ok(Self::plan(Arc::clone(&self.like).replace_children(children, options)?, self.totals.clone()))
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Plan>) -> Result<Plan> {
-        self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
-    }
-
-    fn execute(&self, partition: usize, tasks: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let input = self.children()[0].execute(partition, Arc::clone(&tasks))?;
-        let rows = stream::once(totals::add(input, self.totals.clone(), self.schema(), tasks)).try_flatten();
-        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows)))
-    }
 }

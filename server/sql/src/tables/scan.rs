@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use datafusion::arrow::compute::{SlicesIterator, filter_record_batch, prep_null_mask_filter};
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::stats::Precision;
@@ -30,7 +30,9 @@ use super::predicate::{equalities, string_literal};
 use super::read_context::{ReadContext, Source};
 use super::system_scan::SystemScan;
 use super::view_table::Name;
-use crate::exec::batches::{BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, compact, result_bytes, rows_per_batch};
+use crate::exec::batches::{
+    BATCH_BYTES, BATCH_ROWS, BATCHES_IN_FLIGHT, batch_of, compact, result_bytes, rows_per_batch,
+};
 use crate::exec::memory::{account_of, memory_of};
 use crate::history::history_error;
 use crate::{Error, history};
@@ -140,9 +142,7 @@ impl TableScan {
     }
 
     fn batch(&self, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let schema = Arc::clone(&self.read_schema);
-        Ok(RecordBatch::try_new_with_options(schema, columns, &options)?)
+        Ok(batch_of(&self.read_schema, columns, rows)?)
     }
 
     /// The predicate's `column = 'string'` conjuncts.
@@ -161,9 +161,7 @@ impl TableScan {
             None => None,
             Some(predicate) => Some(predicate.evaluate(batch)?.into_array(batch.num_rows())?),
         };
-        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        let columns = batch.columns()[..self.projected].to_vec();
-        let result = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?;
+        let result = batch_of(&self.schema, batch.columns()[..self.projected].to_vec(), batch.num_rows())?;
         let Some(fulfilled) = fulfilled else { return Ok((result.num_rows() > 0).then_some(result)) };
         let fulfilled = match fulfilled.as_boolean() {
             unknown if unknown.null_count() > 0 => prep_null_mask_filter(unknown),

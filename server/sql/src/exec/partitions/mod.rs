@@ -1,12 +1,13 @@
 //! Windows whose partitions are found with a hash table.
 
+pub(crate) mod operator;
 pub(crate) mod sort;
 pub(crate) mod totals;
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::datatypes::{Field, Schema};
 use datafusion::common::Result;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
@@ -49,9 +50,4 @@ impl Partitions {
 
 fn columns<'a>(keys: impl IntoIterator<Item = &'a Key>, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
     keys.into_iter().map(|key| key.evaluate(batch)?.into_array(batch.num_rows())).collect()
-}
-
-fn batch_of(schema: &SchemaRef, columns: Vec<ArrayRef>, rows: usize) -> Result<RecordBatch> {
-    let options = RecordBatchOptions::new().with_row_count(Some(rows));
-    Ok(RecordBatch::try_new_with_options(Arc::clone(schema), columns, &options)?)
 }

@@ -18,18 +18,22 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use unum_dialect::running::Watch;
 
-use super::{Partitions, batch_of, columns};
+use super::{Partitions, columns};
 use crate::Error;
-use crate::exec::batches::result_bytes;
+use crate::exec::batches::{batch_of, result_bytes};
 
-/// Rows beyond [`Order::rows_max`] are first dropped when the buffer has this part of the query's memory.
-const PRUNE_DIVISOR: usize = 8;
+/// When rows beyond [`Order::rows_max`] are dropped: from a share of the query's memory on, if at most a share of the
+/// rows remains. Copying many rows is slow, so that is put off.
+const PRUNINGS: [(f64, f64); 2] = [(0.125, 0.25), (0.5, 0.75)];
 
 /// A row's batch, and its index in that batch.
 type Position = (u32, u32);
 
-/// A row, after the [`prefix`] of its key.
-type Prefixed = (u128, Position);
+/// The start of a key, which decides most comparisons without a cache miss. `u128` would need padding beside a row.
+type Prefix = (u64, u64);
+
+/// A row, after the prefix of its key.
+type Prefixed = (Prefix, Position);
 
 #[derive(Debug, Clone)]
 pub(crate) struct Order {
@@ -48,8 +52,8 @@ pub(crate) async fn sort(
 ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
     let memory = MemoryConsumer::new("sort for a window").register(tasks.memory_pool());
     let batch_rows = tasks.session_config().batch_size();
-    let mut prune_at = match (order.rows_max, tasks.memory_pool().memory_limit()) {
-        (Some(_), MemoryLimit::Finite(bytes)) => bytes / PRUNE_DIVISOR,
+    let bytes_max = match tasks.memory_pool().memory_limit() {
+        MemoryLimit::Finite(bytes) => bytes,
         _ => usize::MAX,
     };
 
@@ -59,9 +63,8 @@ pub(crate) async fn sort(
         partitions.number(&batch)?;
         buffer.push(batch, partitions.narrow_numbers())?;
         memory.try_resize(partitions.table.size() + buffer.bytes)?;
-        if buffer.bytes > prune_at {
-            buffer = buffer.prune(partitions.table.len(), batch_rows, &memory)?;
-            prune_at = prune_at.max(2 * buffer.bytes);
+        if buffer.should_prune(memory.size() as f64 / bytes_max as f64) {
+            buffer = buffer.prune(batch_rows, &memory)?;
         }
     }
     if partitions.table.is_empty() {
@@ -69,7 +72,7 @@ pub(crate) async fn sort(
     }
 
     let sequence = sequence(partitions, &converter(&buffer.order.partition_by, &buffer.schema)?, &memory)?;
-    let (rows, sizes) = buffer.sort(&sequence, &memory)?;
+    let (rows, sizes) = buffer.sort(&sequence)?;
     let mut ranks = sizes.into_iter().flat_map(|size| 1..=u64::from(size));
     let batches = (0..rows.len()).step_by(batch_rows).map(move |start| {
         let _held = &memory;
@@ -78,7 +81,7 @@ pub(crate) async fn sort(
         if columns.len() < schema.fields().len() {
             columns.push(Arc::new(UInt64Array::from_iter_values(ranks.by_ref().take(rows.len()))));
         }
-        batch_of(&schema, columns, rows.len())
+        Ok(batch_of(&schema, columns, rows.len())?)
     });
     Ok(stream::iter(batches).boxed())
 }
@@ -92,21 +95,18 @@ fn converter(keys: &[PhysicalSortExpr], input: &Schema) -> Result<RowConverter> 
 /// The numbers of the partitions, in the order of their keys.
 fn sequence(mut partitions: Partitions, converter: &RowConverter, memory: &MemoryReservation) -> Result<Vec<u32>> {
     let (keys, memory) = (converter.convert_columns(&partitions.table.emit(EmitTo::All)?)?, memory.new_empty());
-    memory.try_grow(keys.num_rows() * size_of::<(u128, u32)>())?;
-    let mut sorted: Vec<(u128, u32)> = keys.iter().map(|key| prefix(key.data())).zip(0..).collect();
+    memory.try_grow(keys.num_rows() * size_of::<(Prefix, u32)>())?;
+    let mut sorted: Vec<(Prefix, u32)> = keys.iter().map(|key| prefix(key.data())).zip(0..).collect();
     let key = |number: u32| keys.row(number as usize);
     sorted.sort_unstable_by(|one, other| one.0.cmp(&other.0).then_with(|| key(one.1).cmp(&key(other.1))));
     Ok(sorted.into_iter().map(|(_, number)| number).collect())
 }
 
-/// The start of a key, which decides most comparisons without a cache miss.
-fn prefix(key: &[u8]) -> u128 {
-    match key.first_chunk() {
-        Some(start) => u128::from_be_bytes(*start),
-        None => {
-            key.iter().fold(0, |start, byte| (start << 8) | u128::from(*byte)).unbounded_shl(128 - 8 * key.len() as u32)
-        }
-    }
+fn prefix(key: &[u8]) -> Prefix {
+    let mut start = [0; size_of::<Prefix>()];
+    start.iter_mut().zip(key).for_each(|(byte, own)| *byte = *own);
+    let start = u128::from_be_bytes(start);
+    ((start >> 64) as u64, start as u64)
 }
 
 /// Unsorted rows.
@@ -119,34 +119,61 @@ struct Buffer {
     keys: Vec<Rows>,
     /// The number of each row's partition.
     partitions: Vec<u32>,
-    /// The memory of all this, and of the positions that sorting returns.
+    /// The number of rows of each partition.
+    sizes: Vec<u32>,
+    /// The number of rows within [`Order::rows_max`].
+    kept: usize,
+    /// The memory of all this, and of the rows that sorting returns.
     bytes: usize,
 }
 
 impl Buffer {
     fn new(order: Order, schema: SchemaRef) -> Result<Self> {
         let converter = converter(&order.order_by, &schema)?;
-        Ok(Self { order, schema, converter, batches: Vec::new(), keys: Vec::new(), partitions: Vec::new(), bytes: 0 })
+        Ok(Self {
+            order,
+            schema,
+            converter,
+            batches: Vec::new(),
+            keys: Vec::new(),
+            partitions: Vec::new(),
+            sizes: Vec::new(),
+            kept: 0,
+            bytes: 0,
+        })
     }
 
     fn push(&mut self, batch: RecordBatch, partitions: impl Iterator<Item = u32>) -> Result<()> {
         self.bytes += result_bytes(batch.columns()).map_err(Error::external)?;
-        self.bytes += batch.num_rows() * size_of::<(u32, Position)>();
+        self.bytes += batch.num_rows() * (size_of::<u32>() + size_of::<Prefixed>());
         if !self.order.order_by.is_empty() {
             let keys = columns(self.order.order_by.iter().map(|key| &key.expr), &batch)?;
             let keys = self.converter.convert_columns(&keys)?;
             self.bytes += keys.size();
             self.keys.push(keys);
         }
-        self.partitions.extend(partitions);
+        for number in partitions {
+            if number as usize >= self.sizes.len() {
+                self.sizes.resize(number as usize + 1, 0);
+            }
+            let size = &mut self.sizes[number as usize];
+            *size += 1;
+            self.kept += usize::from(self.order.rows_max.is_none_or(|most| *size as usize <= most));
+            self.partitions.push(number);
+        }
         self.batches.push(batch);
         Ok(())
     }
 
+    fn should_prune(&self, memory_share: f64) -> bool {
+        let kept_share = self.kept as f64 / self.partitions.len() as f64;
+        PRUNINGS.iter().any(|(memory_min, kept_max)| memory_share >= *memory_min && kept_share <= *kept_max)
+    }
+
     /// Copies the rows that may still be among the first of their partition.
-    fn prune(&self, partitions: usize, batch_rows: usize, memory: &MemoryReservation) -> Result<Self> {
-        let sequence: Vec<u32> = (0..partitions as u32).collect();
-        let (rows, sizes) = self.sort(&sequence, memory)?;
+    fn prune(&self, batch_rows: usize, memory: &MemoryReservation) -> Result<Self> {
+        let sequence: Vec<u32> = (0..self.sizes.len() as u32).collect();
+        let (rows, sizes) = self.sort(&sequence)?;
         let mut numbers = (0..).zip(sizes).flat_map(|(number, size)| std::iter::repeat_n(number, size as usize));
         let (mut pruned, memory) = (Self::new(self.order.clone(), Arc::clone(&self.schema))?, memory.new_empty());
         for rows in rows.chunks(batch_rows) {
@@ -157,55 +184,45 @@ impl Buffer {
     }
 
     /// The sorted rows of the partitions with these numbers, and how many of them each partition has.
-    fn sort(&self, sequence: &[u32], memory: &MemoryReservation) -> Result<(Vec<Position>, Vec<u32>)> {
+    fn sort(&self, sequence: &[u32]) -> Result<(Vec<Prefixed>, Vec<u32>)> {
         let (mut rows, mut sizes) = self.group(sequence);
         if self.keys.is_empty() {
             return Ok((rows, sizes));
         }
-        let (largest, memory) = (sizes.iter().max().map_or(0, |size| *size as usize), memory.new_empty());
-        memory.try_grow(largest * size_of::<Prefixed>())?;
 
-        let (mut partition, mut watch) = (Vec::with_capacity(largest), Watch::of_statement());
-        let (mut read, mut kept) = (0, 0);
+        let (mut read, mut kept, mut watch) = (0, 0, Watch::of_statement());
         for size in &mut sizes {
             watch.row()?;
-            // Reading a key is likely to miss the cache, and a single row needs none.
-            let prefixed = |row: &Position| (if *size > 1 { prefix(self.key(*row)) } else { 0 }, *row);
-            partition.extend(rows[read..][..*size as usize].iter().map(prefixed));
-            read += partition.len();
+            let mut partition = &mut rows[read..][..*size as usize];
             if let Some(most) = self.order.rows_max.filter(|most| *most < partition.len()) {
-                partition.select_nth_unstable_by(most, |one, other| self.compare(one, other));
-                partition.truncate(most);
+                partition = partition.select_nth_unstable_by(most, |one, other| self.compare(one, other)).0;
             }
             partition.sort_unstable_by(|one, other| self.compare(one, other));
 
-            *size = partition.len() as u32;
-            for (_, row) in partition.drain(..) {
-                rows[kept] = row;
-                kept += 1;
-            }
+            let length = partition.len();
+            rows.copy_within(read..read + length, kept);
+            (read, kept, *size) = (read + *size as usize, kept + length, length as u32);
         }
         rows.truncate(kept);
         Ok((rows, sizes))
     }
 
-    /// A counting sort by partition.
-    fn group(&self, sequence: &[u32]) -> (Vec<Position>, Vec<u32>) {
-        let mut next = vec![0_u32; sequence.len()];
-        for number in &self.partitions {
-            next[*number as usize] += 1;
-        }
+    /// A counting sort by partition. It reads the keys in their order in memory.
+    fn group(&self, sequence: &[u32]) -> (Vec<Prefixed>, Vec<u32>) {
+        let mut next = self.sizes.clone();
         let sizes = sequence.iter().map(|number| next[*number as usize]).collect();
         let mut start = 0;
         for number in sequence {
             start += std::mem::replace(&mut next[*number as usize], start);
         }
 
-        let (mut rows, mut numbers) = (vec![(0, 0); self.partitions.len()], self.partitions.iter());
+        let (mut rows, mut numbers) = (vec![Prefixed::default(); self.partitions.len()], self.partitions.iter());
         for (index, batch) in (0..).zip(&self.batches) {
+            let keys = self.keys.get(index as usize);
             for (row, number) in (0..batch.num_rows() as u32).zip(numbers.by_ref()) {
                 let next = &mut next[*number as usize];
-                rows[*next as usize] = (index, row);
+                let start = keys.map(|keys| prefix(keys.row(row as usize).data()));
+                rows[*next as usize] = (start.unwrap_or_default(), (index, row));
                 *next += 1;
             }
         }
@@ -221,8 +238,8 @@ impl Buffer {
         one.0.cmp(&other.0).then_with(|| (self.key(one.1), one.1).cmp(&(self.key(other.1), other.1)))
     }
 
-    fn gather(&self, rows: &[Position]) -> Result<Vec<ArrayRef>> {
-        let rows: Vec<_> = rows.iter().map(|(batch, row)| (*batch as usize, *row as usize)).collect();
+    fn gather(&self, rows: &[Prefixed]) -> Result<Vec<ArrayRef>> {
+        let rows: Vec<_> = rows.iter().map(|(_, (batch, row))| (*batch as usize, *row as usize)).collect();
         let column = |position| {
             let parts: Vec<_> = self.batches.iter().map(|batch| batch.column(position).as_ref()).collect();
             Ok(interleave(&parts, &rows)?)

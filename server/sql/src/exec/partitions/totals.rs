@@ -14,9 +14,9 @@ use datafusion::physical_plan::udaf::AggregateFunctionExpr;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 
-use super::{Key, Partitions, batch_of, columns};
+use super::{Key, Partitions, columns};
 use crate::Error;
-use crate::exec::batches::result_bytes;
+use crate::exec::batches::{batch_of, result_bytes};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Totals {
@@ -55,7 +55,8 @@ pub(crate) async fn add(
     let totals = totals.collect::<Result<Vec<_>>>()?;
     let batches = batches.into_iter().map(move |(batch, numbers)| {
         let _held = &memory;
-        batch_of(&schema, [batch.columns(), &take_arrays(&totals, &numbers, None)?].concat(), batch.num_rows())
+        let columns = [batch.columns(), &take_arrays(&totals, &numbers, None)?].concat();
+        Ok(batch_of(&schema, columns, batch.num_rows())?)
     });
     Ok(stream::iter(batches).boxed())
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch};
 use unum_catalog::history::Sample;
 use unum_dialect::warnings;
 use unum_history::derived::{DerivedFile, DerivedWriter};
@@ -16,7 +16,7 @@ use super::rows::Rows;
 use super::source::{self, Piece, Source};
 use super::totals::Totals;
 use crate::Error;
-use crate::exec::batches::BATCHES_IN_FLIGHT;
+use crate::exec::batches::{BATCHES_IN_FLIGHT, batch_of};
 use crate::history::column::{self, ColumnType};
 use crate::history::counters::Grain;
 use crate::history::files;
@@ -195,9 +195,7 @@ impl Scanner {
                 self.batch_memory
                     .resize(BATCHES_IN_FLIGHT * columns.iter().map(column::bytes).sum::<usize>())
                     .map_err(history_error)?;
-                let options = RecordBatchOptions::new().with_row_count(Some(rows));
-                let batch = RecordBatch::try_new_with_options(Arc::clone(&self.request.schema), columns, &options);
-                return batch.map(Some).map_err(arrow_failed);
+                return batch_of(&self.request.schema, columns, rows).map(Some).map_err(arrow_failed);
             }
             if let Some(part) = self.fetched.pop_front() {
                 self.consume(part)?;

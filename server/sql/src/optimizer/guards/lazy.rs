@@ -3,9 +3,10 @@
 //! DataFusion evaluates a function's arguments before it calls the function. So the operands are compiled into the
 //! function, and its arguments are the columns and parameters that they read.
 
+use crate::exec::batches::batch_of;
 use std::sync::Arc;
 
-use arrow::array::{AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{AsArray, BooleanArray};
 use arrow::compute::{and_kleene, or_kleene};
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::catalog::Session;
@@ -103,8 +104,7 @@ impl ScalarUDFImpl for Lazy {
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let rows = args.number_rows;
         let columns = args.args.into_iter().map(|arg| arg.into_array(rows)).collect::<Result<_>>()?;
-        let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let batch = RecordBatch::try_new_with_options(Arc::clone(&self.arguments), columns, &options)?;
+        let batch = batch_of(&self.arguments, columns, rows)?;
 
         let combine = if self.connective == Connective::Or { or_kleene } else { and_kleene };
         let mut result = BooleanArray::from(vec![self.connective != Connective::Or; rows]);

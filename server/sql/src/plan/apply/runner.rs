@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use ahash::RandomState;
 use datafusion::arrow::array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array, new_empty_array,
-    new_null_array,
+    Array, ArrayRef, BinaryArray, BooleanArray, RecordBatch, UInt32Array, new_empty_array, new_null_array,
 };
 use datafusion::arrow::compute::{concat, partition, take, take_arrays};
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
@@ -24,6 +23,7 @@ use unum_dialect::columns::canonical;
 use super::deferred::{self, Failure};
 use super::exec::RowSubquery;
 use super::node::Kind;
+use crate::exec::batches::batch_of;
 
 /// The size of one subquery's cached results, beyond which they are evicted and recomputed.
 const CACHE_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -83,8 +83,7 @@ impl Runner {
                 None => subquery.values(batch).await?,
             });
         }
-        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-        Ok(RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options)?)
+        Ok(batch_of(&self.schema, columns, batch.num_rows())?)
     }
 }
 
