@@ -8,6 +8,7 @@ use std::panic::resume_unwind;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use cpu_time::ThreadTime;
 use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -81,14 +82,25 @@ type Event = BoxFuture<'static, ()>;
 /// A handle with which the running job yields to queued jobs. The job must not hold a lock when it yields.
 pub struct Turn<'a> {
     pause: &'a mut dyn FnMut(Event),
-    started: Instant,
+    priority: Priority,
+    started: (Instant, ThreadTime),
 }
 
-impl Turn<'_> {
-    /// Goes to the end of the queue if the time slice is used up.
-    pub fn yield_if_due(&mut self) {
-        if self.started.elapsed() >= TIME_SLICE {
-            self.wait_for(async {});
+impl<'a> Turn<'a> {
+    fn new(pause: &'a mut dyn FnMut(Event), priority: Priority) -> Self {
+        Self { pause, priority, started: (Instant::now(), ThreadTime::now()) }
+    }
+
+    /// Goes to the end of the queue if the time slice is used up, once `rest` has completed.
+    ///
+    /// `rest` gets the time for which a job of low priority did not run in this slice. That shows how busy the host is.
+    pub fn yield_if_due<F: Future<Output = ()> + Send + 'static>(&mut self, rest: impl FnOnce(Duration) -> F) {
+        let elapsed = self.started.0.elapsed();
+        if elapsed >= TIME_SLICE {
+            self.wait_for(rest(match self.priority {
+                Priority::Normal => Duration::ZERO,
+                Priority::Low => elapsed.saturating_sub(self.started.1.elapsed()),
+            }));
         }
     }
 
@@ -96,7 +108,7 @@ impl Turn<'_> {
     pub fn wait_for<T: Send + 'static>(&mut self, future: impl Future<Output = T> + Send + 'static) -> T {
         let (sender, output) = mpsc::channel();
         (self.pause)(Box::pin(async move { sender.send(future.await).expect("the job waits for the output") }));
-        self.started = Instant::now();
+        self.started = (Instant::now(), ThreadTime::now());
         output.recv().expect("the future has completed")
     }
 }
@@ -116,7 +128,7 @@ impl Supervisor {
     }
 
     fn run_here<T>(mut self, job: impl FnOnce(&mut Turn<'_>) -> T) -> T {
-        job(&mut Turn { pause: &mut |event| self.pause(event), started: Instant::now() })
+        job(&mut Turn::new(&mut |event| self.pause(event), Priority::Normal))
     }
 
     fn run_at_low_priority<T: Send>(mut self, job: impl FnOnce(&mut Turn<'_>) -> T + Send) -> T {
@@ -129,7 +141,7 @@ impl Supervisor {
                 let mut pause = |event: Event| {
                     request.send(event).ok().and_then(|()| resumed.recv().ok()).expect("the supervisor is running");
                 };
-                run(&mut Turn { pause: &mut pause, started: Instant::now() })
+                run(&mut Turn::new(&mut pause, Priority::Low))
             })?;
             for event in requests {
                 self.pause(event);
@@ -199,13 +211,29 @@ mod tests {
             let long = queue.run(move |turn| {
                 while !seen.load(Ordering::SeqCst) {
                     std::thread::sleep(Duration::from_millis(5));
-                    turn.yield_if_due();
+                    turn.yield_if_due(async |_| {});
                 }
             });
             let waiting = queue.run(|turn| turn.wait_for(receiver));
             let later = queue.run(move |_| is_done.store(sender.send(7).is_ok(), Ordering::SeqCst));
             assert_eq!(tokio::try_join!(long, waiting, later).unwrap().1, Ok(7));
         }
+    }
+
+    #[tokio::test]
+    async fn only_a_job_of_low_priority_rests_for_the_time_that_it_did_not_run() {
+        let lost = |turn: &mut Turn<'_>| {
+            let mut lost = None;
+            std::thread::sleep(TIME_SLICE);
+            turn.yield_if_due(|time| {
+                lost = Some(time);
+                async {}
+            });
+            lost.unwrap()
+        };
+        let [normal, low] = queues();
+        assert_eq!(normal.run(lost).await.unwrap(), Duration::ZERO);
+        assert!(low.run(lost).await.unwrap() > TIME_SLICE / 2);
     }
 
     #[tokio::test]

@@ -15,9 +15,8 @@ use unum_history::derived::Header;
 use unum_proto::model::TableName;
 use unum_sql::increases::{Merge, SampleWriter, discard_invalid, missing_files};
 
-use super::Error;
-use super::HistoryService;
 use super::space::{Space, is_recent};
+use super::{Error, HistoryService, rest};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -110,9 +109,9 @@ async fn build_missing(service: &HistoryService, failures: &mut Failures) -> Res
 }
 
 async fn build(service: &HistoryService, history: History, header: Header) -> Result<(), Error> {
-    let store = service.store.clone();
+    let (store, pause) = (service.store.clone(), rest::between_steps(service, history.clone(), header.block()));
     let build = move |turn: &mut Turn<'_>| {
-        let file = Merge::start(&store, &history, &header)?.finish(&mut || turn.yield_if_due())?;
+        let file = Merge::start(&store, &history, &header)?.finish(&mut || pause(turn))?;
         Ok(store.add_derived(file)?)
     };
     service.group.background().run(build).await?

@@ -5,6 +5,7 @@
 //! - `upkeep`: deletes purged data, seals finished blocks, verifies files and writes summaries.
 //! - `budget`: chooses the blocks to summarize or expire, so that the history fits its size limit.
 //! - `derived`: stores the increases of counters, and rebuilds missing ones.
+//! - `rest`: slows down sealing and merging on a busy host.
 //! - `backfill`: copies missing samples from other members, and commits those that no member has as lost.
 //! - `totals`: copies the totals of expired samples from other members.
 //! - `recovery`: notices files that disappear or return, and commits lost samples as found.
@@ -23,6 +24,7 @@ pub mod export;
 mod health;
 mod recovery;
 mod removal;
+mod rest;
 mod sampler;
 mod space;
 mod totals;

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tokio::sync::Mutex;
 use tokio::time::Instant;
-use unum_catalog::history::{BLOCK_SAMPLES, History, samples_of};
+use unum_catalog::history::{BLOCK_SAMPLES, History, block_of, samples_of};
 use unum_common::ticker;
 use unum_history::{SampleRef, Store, Unit, UnitInfo};
 use unum_raft::AlarmKind;
 
-use super::{Error, HistoryService, budget};
+use super::{Error, HistoryService, budget, rest};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -23,7 +24,13 @@ const VERIFY_INTERVAL: Duration = Duration::from_secs(60);
 const MISSING_GRACE: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(service: HistoryService) {
-    let (mut purge_at, mut seal_at) = (Instant::now(), Instant::now());
+    // Held while samples are purged or sealed, because a seal could copy rows that a purge deletes.
+    let rewriting = Mutex::new(());
+    tokio::join!(maintain(&service, &rewriting), seal_blocks(&service, &rewriting));
+}
+
+async fn maintain(service: &HistoryService, rewriting: &Mutex<()>) {
+    let (mut purge_at, mut purged) = (Instant::now(), None::<History>);
     let (mut verify_at, mut verified) = (Instant::now() + VERIFY_INTERVAL, None);
     let mut complete_at = Instant::now();
     loop {
@@ -39,29 +46,45 @@ pub(super) async fn run(service: HistoryService) {
         service.group.raise(AlarmKind::HistoryIncomplete, (complete_at.elapsed() > MISSING_GRACE).then_some(missing));
 
         if Instant::now() >= purge_at {
-            let history = history.clone();
-            let delete = move |store: &Store| {
-                history.purges().try_for_each(|(table, last)| store.purge(table, last))?;
-                unum_sql::increases::summarize(store, &history)
+            // Only a new purge waits for a seal, which then hurries.
+            let guard = match purged.as_ref().is_some_and(|purged| purged.purges().eq(history.purges())) {
+                true => rewriting.try_lock().ok(),
+                false => Some(rewriting.lock().await),
             };
-            if let Err(error) = service.blocking(delete).await {
-                tracing::warn!(%error, "cannot purge, expire or summarize history");
-                purge_at = Instant::now() + RETRY_AFTER;
+            let (index, may_purge) = (history.clone(), guard.is_some());
+            let delete = move |store: &Store| {
+                if may_purge {
+                    index.purges().try_for_each(|(table, last)| store.purge(table, last))?;
+                }
+                unum_sql::increases::summarize(store, &index)
+            };
+            match service.blocking(delete).await {
+                Ok(()) => purged = Some(history.clone()),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot purge, expire or summarize history");
+                    (purge_at, purged) = (Instant::now() + RETRY_AFTER, None);
+                }
             }
         }
-        if Instant::now() >= seal_at
-            && service.disk.exhausted().is_none()
-            && let Some(samples) = next_to_seal(&service.store, &history)
-            && let Err(error) = seal(&service, samples).await
-        {
-            tracing::warn!(%error, "cannot seal a history block");
-            seal_at = Instant::now() + RETRY_AFTER;
-        }
         if Instant::now() >= verify_at {
-            verified = verify_next(&service, verified).await;
+            verified = verify_next(service, verified).await;
             verify_at = Instant::now() + VERIFY_INTERVAL;
         }
-        budget::enforce(&service, &history).await;
+        budget::enforce(service, &history).await;
+    }
+}
+
+async fn seal_blocks(service: &HistoryService, rewriting: &Mutex<()>) {
+    loop {
+        ticker::next(INTERVAL).await;
+        let history = service.index();
+        if service.disk.exhausted().is_none()
+            && let Some(samples) = next_to_seal(&service.store, &history)
+            && let Err(error) = seal(service, history, samples, rewriting).await
+        {
+            tracing::warn!(%error, "cannot seal a history block");
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
     }
 }
 
@@ -119,9 +142,16 @@ fn shared_samples(info: UnitInfo, history: &History) -> Option<Vec<SampleRef>> {
 }
 
 /// Sealing a large block takes minutes, so it lets other background jobs run in between.
-async fn seal(service: &HistoryService, samples: Vec<SampleRef>) -> Result<(), Error> {
-    let (store, background) = (service.store.clone(), service.group.background());
-    Ok(background.run(move |turn| store.seal_with_pauses(&samples, &mut || turn.yield_if_due())).await??)
+async fn seal(
+    service: &HistoryService,
+    history: History,
+    samples: Vec<SampleRef>,
+    rewriting: &Mutex<()>,
+) -> Result<(), Error> {
+    let _guard = rewriting.lock().await;
+    let (store, pause) = (service.store.clone(), rest::between_steps(service, history, block_of(samples[0].id)));
+    let background = service.group.background();
+    Ok(background.run(move |turn| store.seal_with_pauses(&samples, &mut || pause(turn))).await??)
 }
 
 /// Verifies the file that follows `previous`, and returns it. `None` starts the next pass.
