@@ -207,8 +207,8 @@ impl Session {
         self.overriding(&with_overrides(sql, limit, &self.search_path), limit).await
     }
 
-    /// Runs a query that sets its own time limit. An inherited `statement_timeout` of a millisecond or so can cancel it
-    /// before it has done that, above all in a new session, so it is repeated after an early cancellation.
+    /// Runs a query that is instant, or sets its own time limit. An inherited `statement_timeout` of a millisecond or so
+    /// can still cancel it, above all in a new session, so it is repeated after an early cancellation.
     async fn overriding(&self, sql: &str, limit: Duration) -> Result<Vec<Named>, tokio_postgres::Error> {
         for _ in 0..EARLY_RETRIES {
             let early_end = Instant::now() + EARLY.min(limit);
@@ -249,8 +249,8 @@ impl Session {
     /// could cancel the statement that reverts it.
     pub(super) async fn alter_system(&self, action: &str) -> Result<(), tokio_postgres::Error> {
         let statement = format!("ALTER SYSTEM {action}");
-        let mut shown = rows(&self.client, "SHOW default_transaction_isolation").await?;
-        shown.extend(rows(&self.client, "SHOW statement_timeout").await?);
+        let mut shown = self.overriding("SHOW default_transaction_isolation", self.limit).await?;
+        shown.extend(self.overriding("SHOW statement_timeout", self.limit).await?);
         let value = |name| shown.iter().find_map(|row| text_ref(row, name)).unwrap_or_default();
         let timeout_ms = value("statement_timeout").strip_suffix("ms").and_then(|ms| ms.parse::<u32>().ok());
         if value("default_transaction_isolation") != "serializable" && timeout_ms.is_none_or(|ms| ms >= 100) {
@@ -258,7 +258,7 @@ impl Session {
         }
         let limit_ms = self.limit.as_millis();
         let set = format!("SET statement_timeout = {limit_ms}; SET default_transaction_isolation = 'read committed'");
-        self.client.batch_execute(&set).await?;
+        self.overriding(&set, self.limit).await?;
         let altered = self.client.batch_execute(&statement).await;
         altered.and(self.client.batch_execute("RESET default_transaction_isolation; RESET statement_timeout").await)
     }
