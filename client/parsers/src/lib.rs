@@ -4,7 +4,8 @@
 //! 2. The [`Format`] is specified, or detected from the file name or the start of the text (`detect`).
 //! 3. The format's parser fills a `Sheet` with normalized column names and untyped cells, up to the size limits.
 //! 4. `infer` gives each column the type declared in [`Columns`], or the narrowest type that fits every value.
-//! 5. `types` checks the cells, and `lazy_rows` converts them. A cell that does not fit is an error that reports its line, column and value.
+//! 5. `types` checks the cells, and `lazy_rows` converts them. A cell that does not fit is an error that reports its
+//!    line, column and value.
 //!
 //! Where the input allows several readings, the table's `existing` columns decide. Otherwise the parser refuses a
 //! reading that would drop or change values, and warns about any other. Both name the line and the option. Inferred types depend

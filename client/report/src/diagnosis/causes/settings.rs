@@ -75,7 +75,7 @@ fn amounts(value: &str) -> impl Iterator<Item = f64> {
 pub(super) fn changed(case: Case<'_>, symptom: &Symptom, triggers: &[Trigger<'_>]) -> Outcome<Explanation> {
     require(!triggers.is_empty() && !symptom.is_steady)?;
     let changes = case.changed_settings()?;
-    let first_seen = case.history.samples.after(symptom.range.first_sample).map(|sample| sample.at);
+    let first_seen = Some(case.history.samples.first_to_show(&symptom.range).at);
     let mut rows: Vec<_> = changes.rows.iter().filter(|row| triggers.iter().any(|one| one.matches(row))).collect();
     rows.retain(|row| row.time("applied_at") <= first_seen);
     // Agents read settings less often than counters, so a trigger can show one sample after its effect. A change that

@@ -190,7 +190,8 @@ fn continue_while_unread(case: Case<'_>, symptom: &mut Symptom) -> Outcome<()> {
         class if class.is_about_statement() => Feed::Statements,
         _ => Feed::Status,
     };
-    if !feed.was_read(case.during(rest))? && feed.was_read(case.during(symptom.range))? {
+    let was_read = |range| feed.was_read(case.during(range), feed.subject());
+    if !was_read(rest)? && was_read(symptom.range)? {
         symptom.range = symptom.range.union(&rest);
     }
     Ok(())

@@ -243,7 +243,7 @@ impl Signal {
         let reference = if self.threshold.factor > 0.0 { self.points(case.usual())? } else { Vec::new() };
         // An empty reference can mean missing data or an idle node. `was_read` tells the two apart.
         let is_always_bad = self.threshold.factor == 0.0 || matches!(self.class, Class::Lag | Class::Connections);
-        if reference.is_empty() && !is_always_bad && !self.feed.was_read(case.usual())? {
+        if reference.is_empty() && !is_always_bad && !self.feed.was_read(case.usual(), "Reference")? {
             return Ok(Vec::new());
         }
         Ok(episodes::find(&points, &reference, self.threshold))
@@ -251,12 +251,13 @@ impl Signal {
 }
 
 impl Feed {
-    pub(super) fn was_read(self, case: Case<'_>) -> Outcome<bool> {
+    /// `subject` names the query in a caveat.
+    pub(super) fn was_read(self, case: Case<'_>, subject: &'static str) -> Outcome<bool> {
         let table = match self {
             Self::Statements => "statements_summary",
             Self::Sessions => "session_samples",
             _ => "status",
         };
-        Ok(!case.query("Reference", case.range.covered(table, &case.own()))?.rows.is_empty())
+        Ok(!case.query(subject, case.range.covered(table, &case.own()))?.rows.is_empty())
     }
 }

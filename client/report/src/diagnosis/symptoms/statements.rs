@@ -38,7 +38,7 @@ const DIGESTS_MAX: usize = 500;
 pub(super) fn regressions(case: Case<'_>) -> Outcome<Vec<Symptom>> {
     let workload = case.workload()?;
     let usual_load = workload.total(|one| one.usual.sessions());
-    if usual_load == 0.0 && !Feed::Statements.was_read(case.usual())? {
+    if usual_load == 0.0 && !Feed::Statements.was_read(case.usual(), "Reference")? {
         return Ok(Vec::new());
     }
     let least = STATEMENT_TIME.threshold.margin.max(LOAD_SHARE_MIN * usual_load);
