@@ -163,6 +163,10 @@ async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     let runaway = "SELECT node_id AS v FROM cluster_session_activity WHERE `user` = 'analyst' AND db_time_s > 25";
     await_values(&client, runaway, &["sim_analytics_2"]).await?;
     client.query("CREATE SAMPLE").await?;
+    // A finding needs 20 s of it, so the history must have counted the statement from its start.
+    let counted = "SELECT CONCAT(SUM(db_time_s) > 25) AS v FROM totals('session_activity',
+        (SELECT last_sample_id FROM information_schema.history_baselines), NOW()) WHERE `user` = 'analyst'";
+    assert_eq!(values(&client, counted).await?, ["1"]);
     // The continuous analysis has low priority, and can skip many samples on a busy machine.
     let diagnose = "SELECT node_id, COALESCE(cause, summary) AS cause, COALESCE(next_step_sql, '') AS step
         FROM diagnose((SELECT last_sample_id FROM information_schema.history_baselines), NOW())
@@ -194,7 +198,11 @@ async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
     client.query("SET CONFIG 'sim_billing_2' random_page_cost = 40 WAIT").await?;
     let samples = format!("SELECT CONCAT(MAX(sample_id) > {before} + 3) AS v FROM information_schema.history_samples");
     await_values(&client, &samples, &["1"]).await?;
-    let again = format!("SELECT cause AS v FROM diagnose({before}, NOW()) WHERE node_id = 'sim_billing_2'");
+    // The default reference would include the first time, unless the continuous analysis has found that.
+    let calm = "SELECT CONCAT(first_sample_id, ', ', last_sample_id) AS v FROM information_schema.history_baselines";
+    let calm = values(&client, calm).await?.concat();
+    let again =
+        format!("SELECT cause AS v FROM diagnose({before}, NOW(), NULL, {calm}) WHERE node_id = 'sim_billing_2'");
     let causes = values(&client.clone().with_timeout(Duration::from_secs(180)), &again).await?;
     assert!(!causes.is_empty() && causes.iter().all(|cause| cause.contains("random_page_cost")), "{causes:?}");
 

@@ -105,6 +105,8 @@ pub(crate) struct SampledTime {
     pub total_s: f64,
     /// Since the previous poll.
     pub recent_s: f64,
+    /// Tells the history that a new row has counted from zero.
+    pub first_seen_us: i64,
 }
 
 #[derive(Debug, Clone)]
@@ -297,7 +299,8 @@ impl Database {
 
     fn sample(&mut self, activity: Activity, seconds: f64) {
         if seconds > 0.0 {
-            let time = self.activity.entry(activity).or_default();
+            let new = SampledTime { first_seen_us: self.now_us, ..SampledTime::default() };
+            let time = self.activity.entry(activity).or_insert(new);
             time.total_s += seconds;
             time.recent_s += seconds;
         }

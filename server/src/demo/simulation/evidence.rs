@@ -24,7 +24,7 @@ pub(super) fn samples(database: &Database) -> (Vec<Row>, Vec<Row>) {
         let (statement, (class, event)) = (database.summaries[activity.statement].statement, wait(database, activity));
         let common = row! {
             schema_name: database.service.name, digest: statement.digest(engine), wait_class: class, wait_event: event,
-            samples: time.total_s as u64, db_time_s: time.total_s, first_seen: Timestamp(database.agent_started_us),
+            samples: time.total_s as u64, db_time_s: time.total_s, first_seen: Timestamp(time.first_seen_us),
         };
         let client = row! {
             user: activity.client.user, application: activity.client.application, client: activity.client.host,
