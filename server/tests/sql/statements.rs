@@ -258,6 +258,25 @@ async fn cached_plan_uses_current_rows_columns_and_session() {
 }
 
 #[tokio::test]
+async fn windows_have_cached_plans() {
+    for (sql, expected) in [
+        ("SELECT ROW_NUMBER() OVER (PARTITION BY node_id ORDER BY amount) FROM cluster_stock", "1\n2\n"),
+        (
+            "SELECT MAX(total) FROM (SELECT SUM(amount) OVER (PARTITION BY node_id) AS total FROM cluster_stock) t",
+            "16\n",
+        ),
+    ] {
+        let mut fixture = Fixture::new(LIMITS);
+        let stock = Table::new("stock", &[("amount", DataType::Int64, "")]).unwrap();
+        fixture.push("app", "shop", stock.row([7_i64.into()]).row([9_i64.into()]).snapshot());
+        for is_cached in [false, true] {
+            let answer = fixture.answer_once(sql, &[]).await.unwrap().unwrap();
+            assert_eq!((answer.lines().as_str(), answer.was_kept), (expected, is_cached), "{sql}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn cached_top_rows_ignore_the_threshold_of_the_previous_execution() {
     let mut fixture = Fixture::new(LIMITS);
     for (amounts, top, is_cached) in [([7_i64, 9, 8], "9\n8\n", false), ([2, 1, 3], "3\n2\n", true)] {

@@ -163,7 +163,7 @@ pub(crate) fn is_volatile(operator: &dyn ExecutionPlan) -> Result<bool> {
 
 /// Operators that [`ExecutionPlan::reset_state`] can copy while the plan is in use. Others share results with their
 /// copies (a subquery's index) or do not support reuse (recursive queries).
-const REUSABLE: [&str; 28] = [
+const REUSABLE: [&str; 27] = [
     "TableScan",
     "AggregateExec",
     "ApplyExec",
@@ -176,11 +176,10 @@ const REUSABLE: [&str; 28] = [
     "FilterExec",
     "GlobalLimitExec",
     "HashJoinExec",
+    "HashedPartitions",
     "JsonTableExec",
     "LocalLimitExec",
     "NestedLoopJoinExec",
-    "PartitionSort",
-    "PartitionTotals",
     "PartitionedTopKExec",
     "PlaceholderRowExec",
     "ProjectionExec",

@@ -23,8 +23,8 @@ use crate::Error;
 use crate::exec::batches::{batch_of, result_bytes};
 
 /// When rows beyond [`Order::rows_max`] are dropped: from a share of the query's memory on, if at most a share of the
-/// rows remains. Copying many rows is slow, so that is put off.
-const PRUNINGS: [(f64, f64); 2] = [(0.125, 0.25), (0.5, 0.75)];
+/// rows remains. A small buffer stays in the cache, but copying many rows is slow.
+const PRUNINGS: [(f64, f64); 3] = [(0.0, 0.125), (0.125, 0.25), (0.5, 0.75)];
 
 /// A row's batch, and its index in that batch.
 type Position = (u32, u32);
@@ -103,10 +103,11 @@ fn sequence(mut partitions: Partitions, converter: &RowConverter, memory: &Memor
 }
 
 fn prefix(key: &[u8]) -> Prefix {
-    let mut start = [0; size_of::<Prefix>()];
-    start.iter_mut().zip(key).for_each(|(byte, own)| *byte = *own);
-    let start = u128::from_be_bytes(start);
-    ((start >> 64) as u64, start as u64)
+    let word = |bytes: &[u8]| match bytes.first_chunk() {
+        Some(start) => u64::from_be_bytes(*start),
+        None => bytes.iter().rfold(0, |word, byte| (word >> 8) | (u64::from(*byte) << 56)),
+    };
+    (word(key), word(key.get(8..).unwrap_or_default()))
 }
 
 /// Unsorted rows.
