@@ -170,13 +170,13 @@ fn quantile(fraction: f64, mut buckets: Vec<Bucket>) -> Option<f64> {
     }
 
     let rank = fraction * total;
-    let position = finite.partition_point(|bucket| bucket.count < rank);
+    let position = finite.partition_point(|bucket| bucket.count < rank * (1.0 - TOLERANCE));
     let Some(upper) = finite.get(position) else { return finite.last().map(|bucket| bucket.bound) };
     let lower = match finite[..position].last() {
         Some(lower) => *lower,
         None if upper.bound <= 0.0 => return Some(upper.bound),
         None => Bucket { bound: 0.0, count: 0.0 },
     };
-    let share = (rank - lower.count) / (upper.count - lower.count);
+    let share = (rank.min(upper.count) - lower.count) / (upper.count - lower.count);
     Some(lower.bound + (upper.bound - lower.bound) * share).filter(|value| !value.is_nan())
 }

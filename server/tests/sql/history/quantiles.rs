@@ -57,3 +57,14 @@ async fn mistakes_are_refused_and_no_observations_give_null() {
         replica.fails(&sql(arguments), expected).await;
     }
 }
+
+/// Nine of ten values are at most 0.01, and the next bucket is empty. Rates are such counts divided by some time.
+#[tokio::test]
+async fn rounding_errors_of_rates_do_not_skip_empty_buckets() {
+    let mut replica = Replica::new();
+    replica.push("app/a", METRICS, &buckets([9, 9, 10, 10]));
+    for seconds in 1..=20 {
+        let sql = format!("SELECT HISTOGRAM_QUANTILE(0.9, labels->>'$.le', value / {seconds}) FROM cluster_metrics");
+        replica.check(&format!("SELECT ROUND(({sql}), 6)"), "0.01").await;
+    }
+}
