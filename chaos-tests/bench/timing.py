@@ -4,9 +4,12 @@ import importlib
 import sys
 import time
 from collections.abc import Callable
+from pathlib import Path
 from statistics import median
 from types import ModuleType
 from typing import Any
+
+from systems import Unum
 
 
 def median_ms(work: Callable[[], object], runs: int, pause_s: float = 0) -> float:
@@ -24,6 +27,12 @@ def package(module: str, name: str) -> ModuleType:
         return importlib.import_module(module)
     except ImportError:
         sys.exit(f"{name} is not installed; run `pip install {name}`")
+
+
+def python_client(cluster: Unum, timeout_s: int) -> Any:
+    """A client of this tree's Python package."""
+    sys.path.insert(0, str(Path(__file__).parents[2] / "client/python/src"))
+    return importlib.import_module("unum_client").Client(cluster.addresses(1)[0], timeout=timeout_s)
 
 
 def open_duckdb() -> Any:

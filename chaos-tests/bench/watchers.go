@@ -1,7 +1,7 @@
 // The load generator of `chaos-tests/bench/run follow`. It measures the time from a write to its last watcher, on Unum or etcd.
 //
 // Each watcher has its own gRPC connection, and follows the members of one service. A change gives one member a new
-// endpoint, through HTTP. Watchers find the change's number in the raw stream, so neither system's format is decoded.
+// endpoint, with one write through HTTP. Watchers find the change's number in the raw stream, so neither system's format is decoded.
 //
 // The program prints the number of watches once all are open. After a line of input, it makes the changes and prints
 // their times in milliseconds as a JSON array. It fails as soon as a watch is refused, misses a change or ends.
@@ -46,18 +46,51 @@ const (
 )
 
 type system interface {
-	writeRequest(service, member int, endpoint string) (path string, body any)
+	// write is first called with change 0, and then with rising numbers.
+	write(address string, service, member, change int) error
 	watchRequest(service int) (method string, message []byte)
 }
 
-type unum struct{}
+type object = map[string]any
 
-func (unum) writeRequest(service, member int, endpoint string) (string, any) {
-	path := fmt.Sprintf("/v1/push?node_type=service&id=m%d_%d&table=members&ttl=1h", service, member)
-	return path, []map[string]string{{"service": fmt.Sprint("s", service), "endpoint": endpoint}}
+// unum publishes as a node of an SDK does: it registers once, and then numbers its pushes.
+type unum struct{ epochs sync.Map }
+
+func (u *unum) write(address string, service, member, change int) error {
+	id := fmt.Sprintf("m%d_%d", service, member)
+	node := object{"node_type": "service", "id": id}
+	if change == 0 {
+		var registered struct{ Epoch uint64 }
+		if err := post(address, "/v1/ingest/register", object{"node": node, "instance": object{"id": id}}, &registered); err != nil {
+			return err
+		}
+		u.epochs.Store(id, registered.Epoch)
+	}
+	epoch, _ := u.epochs.Load(id)
+	columns := []object{{"name": "service", "data_type": "DATA_TYPE_TEXT"}, {"name": "endpoint", "data_type": "DATA_TYPE_TEXT"}}
+	table := object{
+		"schema":          object{"name": "members", "columns": columns},
+		"rows":            [][]string{{fmt.Sprint("s", service), endpoint(change)}},
+		"collected_at_us": time.Now().UnixMicro(),
+	}
+	push := object{
+		"node":     object{"key": node, "ttl_ms": time.Hour.Milliseconds()},
+		"epoch":    epoch,
+		"sequence": change + 1,
+		"tables":   []object{table},
+		"whole":    true,
+	}
+	var reply object
+	if err := post(address, "/v1/ingest/publish", push, &reply); err != nil {
+		return err
+	}
+	if reply["accepted"] == nil {
+		return fmt.Errorf("the push was not accepted: %v", reply)
+	}
+	return nil
 }
 
-func (unum) watchRequest(service int) (string, []byte) {
+func (*unum) watchRequest(service int) (string, []byte) {
 	const sql = "SELECT node_id, endpoint FROM cluster_members WHERE service = 's%d' AND status = 'up'"
 	query := encodeField(1, fmt.Appendf(nil, sql, service))
 	return "/unum.v1.LiveQuery/Follow", encodeField(1, query)
@@ -65,9 +98,9 @@ func (unum) watchRequest(service int) (string, []byte) {
 
 type etcd struct{}
 
-func (etcd) writeRequest(service, member int, endpoint string) (string, any) {
+func (etcd) write(address string, service, member, change int) error {
 	key := fmt.Appendf(nil, "s%d/%d", service, member)
-	return "/v3/kv/put", map[string][]byte{"key": key, "value": []byte(endpoint)}
+	return post(address, "/v3/kv/put", object{"key": key, "value": []byte(endpoint(change))}, new(object))
 }
 
 func (etcd) watchRequest(service int) (string, []byte) {
@@ -153,15 +186,18 @@ type benchmark struct {
 	arrivals chan int
 }
 
-func (b *benchmark) write(service, member, change int) error {
-	endpoint := fmt.Sprintf("%s%0*d", endpointPrefix, changeDigits, change)
-	path, value := b.system.writeRequest(service, member, endpoint)
+func endpoint(change int) string {
+	return fmt.Sprintf("%s%0*d", endpointPrefix, changeDigits, change)
+}
+
+// post sends a value as JSON, and decodes the reply into result.
+func post(address, path string, value, result any) error {
 	body, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
 	client := http.Client{Timeout: requestTimeout}
-	reply, err := client.Post("http://"+b.writeAddress+path, "application/json", bytes.NewReader(body))
+	reply, err := client.Post("http://"+address+path, "application/json", bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -173,7 +209,7 @@ func (b *benchmark) write(service, member, change int) error {
 	if reply.StatusCode != http.StatusOK {
 		return fmt.Errorf("POST %s: %s: %s", path, reply.Status, text)
 	}
-	return nil
+	return json.Unmarshal(text, result)
 }
 
 // watch opens a watch, and reads it in the background until the program exits.
@@ -224,7 +260,7 @@ func (b *benchmark) countOpen() int64 {
 func (b *benchmark) timeChange(change int) (time.Duration, error) {
 	service := change % len(b.opened)
 	started := time.Now()
-	if err := b.write(service, change%membersPerService, change); err != nil {
+	if err := b.system.write(b.writeAddress, service, change%membersPerService, change); err != nil {
 		return 0, err
 	}
 	deadline := time.After(arrivalTimeout)
@@ -261,7 +297,7 @@ func main() {
 	watchers := flag.Int("watchers", 1, "number of watches")
 	services := flag.Int("services", 1, "number of distinct queries, from 1 to -watchers")
 	flag.Parse()
-	chosen := map[string]system{"unum": unum{}, "etcd": etcd{}}[*name]
+	chosen := map[string]system{"unum": &unum{}, "etcd": etcd{}}[*name]
 	if chosen == nil || *grpc == "" || *writeAddress == "" || *services < 1 || *services > *watchers {
 		flag.Usage()
 		os.Exit(2)
@@ -275,7 +311,7 @@ func main() {
 	}
 
 	runParallel(*services*membersPerService, func(index int) {
-		if err := b.write(index/membersPerService, index%membersPerService, 0); err != nil {
+		if err := b.system.write(b.writeAddress, index/membersPerService, index%membersPerService, 0); err != nil {
 			log.Fatalf("cannot create a member: %v", err)
 		}
 	})

@@ -2,11 +2,9 @@
 
 import datetime
 import getpass
-import importlib
 import itertools
 import random
 import subprocess
-import sys
 import tomllib
 from collections import defaultdict
 from collections.abc import Callable, Iterator
@@ -17,7 +15,7 @@ from statistics import geometric_mean
 from typing import Any, NamedTuple
 
 from systems import System, Unum, output
-from timing import median_ms, open_duckdb, package
+from timing import median_ms, open_duckdb, package, python_client
 
 COLUMNS = "route VARCHAR(20), path VARCHAR(60), client VARCHAR(20), code BIGINT, size BIGINT, seconds DOUBLE, seen DATETIME, tags VARCHAR(80)"
 NAMES = ",".join(column.split()[0] for column in COLUMNS.split(", "))
@@ -110,8 +108,7 @@ class Wide:
         self.ratios: dict[str, list[float]] = defaultdict(list)
         self.numbers = itertools.count()
         self.driver = package("MySQLdb", "mysqlclient")
-        sys.path.insert(0, str(Path(__file__).parents[2] / "client/python/src"))
-        self.client = importlib.import_module("unum_client").Client(cluster.addresses(1)[0], timeout=SECONDS_MAX)
+        self.client = python_client(cluster, SECONDS_MAX)
         self.unum = self.driver.connect(host="127.0.0.1", port=cluster.port + 6, user="bench")
         self.maria = self.driver.connect(host="127.0.0.1", port=mariadb.port, database="test", autocommit=True)
         self.duck = open_duckdb()
