@@ -91,7 +91,7 @@ def ask(cluster: Unum, sql: str) -> object:
 
 def measure(cluster: Unum, nodes: int) -> dict[str, float]:
     fill(cluster, nodes)
-    queries = ((name, partial(ask, cluster, sql)) for name, sql in QUERIES.items())
+    queries: list[Work] = [(name, partial(ask, cluster, sql)) for name, sql in QUERIES.items()]
     works = itertools.chain(queries, followers(cluster), operator_table(cluster, nodes * SMALL_ROWS_PER_NODE), copies(cluster))
     return {name: median_ms(work, RUNS) for name, work in works}
 
