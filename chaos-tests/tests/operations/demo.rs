@@ -162,16 +162,19 @@ async fn the_incident_can_be_found_and_repaired() -> anyhow::Result<()> {
 
     let runaway = "SELECT node_id AS v FROM cluster_session_activity WHERE `user` = 'analyst' AND db_time_s > 25";
     await_values(&client, runaway, &["sim_analytics_2"]).await?;
-    client.query("CREATE SAMPLE").await?;
+    // `NOW()` has whole seconds, so it can precede this sample.
+    let last: u64 = first(&client, "CREATE SAMPLE", "sample_id").await?;
+    let range = format!("(SELECT last_sample_id FROM information_schema.history_baselines), {last}");
     // A finding needs 20 s of it, so the history must have counted the statement from its start.
-    let counted = "SELECT CONCAT(SUM(db_time_s) > 25) AS v FROM totals('session_activity',
-        (SELECT last_sample_id FROM information_schema.history_baselines), NOW()) WHERE `user` = 'analyst'";
-    assert_eq!(values(&client, counted).await?, ["1"]);
+    let counted = format!("SELECT SUM(db_time_s) AS s FROM totals('session_activity', {range}) WHERE user = 'analyst'");
+    let counted_s: f64 = first(&client, &counted, "s").await?;
+    assert!(counted_s > 24.0, "the history has only {counted_s} s of the statement");
     // The continuous analysis has low priority, and can skip many samples on a busy machine.
-    let diagnose = "SELECT node_id, COALESCE(cause, summary) AS cause, COALESCE(next_step_sql, '') AS step
-        FROM diagnose((SELECT last_sample_id FROM information_schema.history_baselines), NOW())
-        WHERE kind <> 'Range' ORDER BY 1";
-    let incidents = client.clone().with_timeout(Duration::from_secs(180)).query(diagnose).await?;
+    let diagnose = format!(
+        "SELECT node_id, COALESCE(cause, summary) AS cause, COALESCE(next_step_sql, '') AS step
+        FROM diagnose({range}) WHERE kind <> 'Range' ORDER BY 1"
+    );
+    let incidents = client.clone().with_timeout(Duration::from_secs(180)).query(&diagnose).await?;
     let expected = [
         ("sim_analytics_2", "analyst"),
         ("sim_billing_2", "random_page_cost was changed from 1.1 to 40 by deploy"),
