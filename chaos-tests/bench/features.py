@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import sys
 from collections.abc import Callable, Iterator
 from functools import partial
 
@@ -55,7 +56,8 @@ def followers(cluster: Unum) -> Iterator[Work]:
 
     def follow() -> None:
         with client.follow(FOLLOWED) as follower:
-            follower.wait_for_result(SECONDS_MAX)
+            if follower.wait_for_result(SECONDS_MAX) is None:
+                sys.exit(f"FAILED: no followed result within {SECONDS_MAX} s")
 
     yield "First followed result, Python", follow
     yield "unum render --once", partial(command, cluster, "render", "--once", f"--template={template}", "-e", FOLLOWED)
